@@ -1,5 +1,6 @@
 import KafkaProtocol
 public import Model
+import NIOCore
 
 /// Which broker tells a client of topics, settings, users and rules.
 public enum Informant: Equatable, Sendable {
@@ -38,6 +39,21 @@ extension ClusterClient {
         await prefer(led)
         _ = try await describe(topics: [])
         return .other(led, insteadOf: first)
+    }
+
+    /// Turns to a broker that hears a controller leader as soon as there is one.
+    ///
+    /// - Returns: false if there is none until the deadline.
+    public func waitForLedBroker() async throws(KafkaClientError) -> Bool {
+        let end = NIODeadline.now() + options.deadline
+        while NIODeadline.now() < end {
+            do { try await Task.sleep(for: .milliseconds(250)) } catch { throw .closed }
+            if case .unled = try await turnToLedBroker() { continue }
+            // A broker hears the leader a moment before it has learned what it has missed.
+            do { try await Task.sleep(for: .seconds(2)) } catch { throw .closed }
+            return true
+        }
+        return false
     }
 
     /// The first broker to say that it hears a controller leader; slower ones are not waited for.

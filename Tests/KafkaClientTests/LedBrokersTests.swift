@@ -71,6 +71,21 @@ import Testing
         for broker in [first, other] { await broker.stop() }
     }
 
+    @Test func `a broker that hears controllers is waited for until the deadline`() async throws {
+        let broker = try await FakeBroker.start()
+        await broker.with { $0.lacksControllers = true }
+        var options = ClientOptions()
+        options.deadline = .seconds(1)
+        let client = ClusterClient(bootstrap: [broker.address], options: options)
+        let isFoundWithout = try await client.waitForLedBroker()
+        #expect(!isFoundWithout)
+        await broker.with { $0.lacksControllers = false }
+        let isFound = try await client.waitForLedBroker()
+        #expect(isFound)
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `a broker that does not say what it hears is believed`() async throws {
         let broker = try await FakeBroker.start()
         let client = ClusterClient(bootstrap: [broker.address])

@@ -45,4 +45,18 @@ extension ClusterClient {
             return false
         }
     }
+
+    /// Waits for a broker that hears a controller leader; for checks that protect from a change.
+    ///
+    /// The change would wait for the controllers, too, and be made whatever they know.
+    public func requireCurrentMetadata() async throws {
+        if try await findCurrentMetadata() { return }
+        Terminal.say("martlet: waiting for a broker that hears one (--timeout)")
+        if try await waitForLedBroker() { return }
+        throw ToolFailure(
+            .refused,
+            "no broker that answers hears a controller leader; nothing was changed",
+            advice: "`martlet cluster doctor` says why."
+        )
+    }
 }

@@ -61,7 +61,8 @@ struct Reassign: ToolCommand {
 
     func perform() async throws {
         let target = try brokers.map { try Self.list($0) }
-        try await cluster.withLedClient("martlet-cluster") { client in
+        try await cluster.withClient("martlet-cluster") { client in
+            try await client.requireCurrentMetadata()
             var moves: [(partition: PartitionName, brokers: [Int32]?)] = []
             for place in places {
                 moves += try await Self.moves(of: place.topic, place.partition, to: target, client)

@@ -59,9 +59,11 @@ struct PasswordOptions: ParsableArguments {
         _ client: ClusterClient,
         after check: () async throws -> Found
     ) async throws -> Found {
+        try await client.requireCurrentMetadata()
         _ = try await check()
         let password = try NewPassword.read(for: name)
         // A question can stay open for hours: the user may have been made or deleted meanwhile.
+        try await client.requireCurrentMetadata()
         let found = try await check()
         try await client.setPassword(
             password,
@@ -99,7 +101,7 @@ struct Create: ToolCommand {
     }
 
     func perform() async throws {
-        try await cluster.withLedClient("martlet-user") { client in
+        try await cluster.withClient("martlet-user") { client in
             try await password.set(ofUser: user, client) {
                 guard try await client.users().contains(where: { $0.name == user }) else { return }
                 throw ToolFailure(
@@ -131,7 +133,7 @@ struct Passwd: ToolCommand {
     func validate() throws { try checked(user) }
 
     func perform() async throws {
-        try await cluster.withLedClient("martlet-user") { client in
+        try await cluster.withClient("martlet-user") { client in
             let before = try await password.set(ofUser: user, client) {
                 try await known([user], client).flatMap(\.credentials)
             }
