@@ -37,7 +37,8 @@ def speed(binaries, home, promise, rounds, seconds):
     builds = {"now": binaries} | ({"former": pathlib.Path(FORMER).resolve()} if FORMER else {})
     runs = {name: [] for name in builds}
     for number in range(rounds):
-        for name, build in builds.items():
+        # Each goes first in every second round, so that the place in a round favours neither.
+        for name, build in sorted(builds.items(), reverse=number % 2 == 1):
             with Cluster(build, home / f"{name}-{number}", tools=binaries) as cluster:
                 forget_new_settings(cluster, build)
                 runs[name].append(measure(cluster, seconds))
