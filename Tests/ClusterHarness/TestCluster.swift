@@ -100,6 +100,8 @@ package final class TestCluster {
     ) throws -> ServerProcess {
         let peer = try Ports.free()
         let http = try Ports.free()
+        // Real brokers have several shards, but "auto" gives only one on a small test machine.
+        let shards = [1, 3, 2][number % 3]
         let server = try ServerProcess(
             program: "brokerd",
             number: number,
@@ -114,7 +116,7 @@ package final class TestCluster {
               client: \(isPlain ? "127.0.0.1:\(clientPort)" : "off")
               peer: 127.0.0.1:\(peer)
               http: 127.0.0.1:\(http)
-            \(common.replacing("%N", with: "\(number)"))
+            \(common.replacing("%N", with: "\(number)").replacing("%S", with: "\(shards)"))
 
             """
         }
@@ -198,9 +200,8 @@ package final class TestCluster {
             "wal_files": "4",
             // Tests end whole clusters, one daemon after the other.
             "stop_wait_ms": "0",
+            "shards": Places.setting("MARTLET_SHARDS") ?? "%S",
         ]
-        // So that everything can be tried with several event loops.
-        if let shards = Places.setting("MARTLET_SHARDS") { settings["shards"] = shards }
         settings.merge(shape.brokerSettings) { _, own in own }
         return settings.sorted { $0.key < $1.key }.map { "\($0.key): \($0.value)" }
             .joined(separator: "\n")
