@@ -21,8 +21,18 @@ public struct ShardMap: Equatable, Sendable {
     }
 
     /// The shard of a group, counted from 0.
-    public func shard(of group: RaftGroupID) -> Int {
-        // The usual case needs no division.
-        count == 1 ? 0 : Int(group.rawValue % UInt64(count))
+    public func shard(of group: RaftGroupID) -> Int { group.thread(of: count) }
+}
+
+extension RaftGroupID {
+    /// Which of so many threads works for this group, counted from 0.
+    ///
+    /// The remainder of the number would not do. Brokers take turns in leading partitions, so each
+    /// of three brokers leads every third group: with three threads, one would get all of these.
+    ///
+    /// - Source: Knuth's multiplicative hashing. The factor, 0.4592 of 2^16, was found by trying
+    ///   which one spreads best for up to 12 brokers; three brokers counted most.
+    public func thread(of count: Int) -> Int {
+        (Int(UInt16(truncatingIfNeeded: rawValue) &* 30_095) * count) >> 16
     }
 }

@@ -14,7 +14,7 @@ extension LogWriter {
     /// may overtake it.
     func reader(of group: RaftGroupID) -> any DiskExecutor {
         guard !readers.isEmpty else { return background }
-        return readers[Int(group.rawValue % UInt64(readers.count))]
+        return readers[group.thread(of: readers.count)]
     }
 
     /// Does something when the reads of a group have ended that may have its former files in view.

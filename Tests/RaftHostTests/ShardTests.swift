@@ -178,11 +178,14 @@ import Testing
 
     @Test func `answers of several shards to a round are joined to one`() throws {
         let process = try Process(shards: 3)
-        process.router.receive(round(1001...1009), from: 2)
+        let (map, round) = (ShardMap(count: 3), round(1001...1009))
+        process.router.receive(round, from: 2)
         for (shard, sender) in process.senders.enumerated() {
             #expect(process.transport.answers.isEmpty)
             var answers = HeartbeatAnswers(number: 7)
-            for place in 0..<9 where (1001 + place) % 3 == shard { answers.add(place) }
+            for (place, beat) in round.beats.enumerated() where map.shard(of: beat.group) == shard {
+                answers.add(place)
+            }
             sender.send(answers, to: 2)
             sender.flush()
             process.run()
