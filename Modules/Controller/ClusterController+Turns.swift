@@ -9,6 +9,8 @@ extension ClusterController {
         case placing
         /// To change the topic or group of this name; all brokers together have the empty name.
         case changing(String)
+        /// To change the user of this name.
+        case changingUser(String)
     }
 
     /// Waits until those who came earlier have ended their turn; `endTurn` must follow.

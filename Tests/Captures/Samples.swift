@@ -183,7 +183,7 @@ package enum Samples {
         ]),
         ControllerBalanceClusterRequest(.decommission, broker: 2, movesMax: 10),
         AlterUsersRequest(users: [
-            UserAlteration(name: "u", set: [credential], removed: [.scramSHA512])
+            UserAlteration(name: "u", set: [credential], removed: [.scramSHA512], exists: true)
         ]),
         AlterAccessRulesRequest(
             added: [AccessRule(.allow, "User:a", .read, .topic("t"), pattern: .prefixed)],

@@ -185,4 +185,20 @@ import Testing
         await client.close()
         await broker.stop()
     }
+
+    @Test func `a password for a user who is gone fails at a second try, too`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp()
+        await broker.with {
+            $0.mischief = { api, count in
+                guard api == .alterUserScramCredentials else { return .none }
+                return count == 1 ? .drop : .refuse(.resourceNotFound)
+            }
+        }
+        await #expect(throws: KafkaClientError.self) {
+            try await client.setPassword("secret", ofUser: "alice", if: .exists, iterations: 1)
+        }
+        #expect(await broker.with { $0.requests[.alterUserScramCredentials] } == 2)
+        await client.close()
+        await broker.stop()
+    }
 }

@@ -209,6 +209,7 @@ private struct GoldenCheck {
         "DescribeQuorumResponse.topics.partitions.currentVoters.refusal",
         "ListDelayedMessagesResponse.messages.isUnreadable",
         "DescribeClusterResponse.authorization", "DescribeQuorumResponse.nodes.settings",
+        "AlterUserScramCredentialsRequest.userCondition",
     ]
 
     /// Fields that Kafka has in this version and our message has not.

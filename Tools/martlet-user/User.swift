@@ -53,25 +53,39 @@ struct PasswordOptions: ParsableArguments {
 
     /// Gives a user a new password, which a person or a pipe tells.
     ///
-    /// - Parameter check: throws if the user is to get none; its last result is returned.
-    func set<Found>(
+    /// - Returns: the ways to log in that the user had before.
+    func set(
         ofUser name: String,
-        _ client: ClusterClient,
-        after check: () async throws -> Found
-    ) async throws -> Found {
-        try await client.requireCurrentMetadata()
+        if condition: UserCondition,
+        _ client: ClusterClient
+    ) async throws -> [SaslMechanism] {
+        let refusal = condition == .isNew ? existing(name) : missing(name)
+        func check() async throws -> [SaslMechanism] {
+            try await client.requireCurrentMetadata()
+            let found = try await client.users().first { $0.name == name }
+            guard (found == nil) == (condition == .isNew) else { throw refusal }
+            return found?.credentials.map(\.mechanism) ?? []
+        }
+        // So that nobody types a password for nothing.
         _ = try await check()
         let password = try NewPassword.read(for: name)
-        // A question can stay open for hours: the user may have been made or deleted meanwhile.
-        try await client.requireCurrentMetadata()
-        let found = try await check()
-        try await client.setPassword(
-            password,
-            ofUser: name,
-            mechanisms: mechanisms,
-            iterations: iterations
-        )
-        return found
+        // Older daemons skip the condition, and the question may have been open for hours.
+        let before = try await check()
+        do throws(KafkaClientError) {
+            try await client.setPassword(
+                password,
+                ofUser: name,
+                if: condition,
+                mechanisms: mechanisms,
+                iterations: iterations
+            )
+        } catch {
+            switch error {
+            case .refused(.duplicateResource, _), .refused(.resourceNotFound, _): throw refusal
+            default: throw error
+            }
+        }
+        return before
     }
 }
 
@@ -102,14 +116,7 @@ struct Create: ToolCommand {
 
     func perform() async throws {
         try await cluster.withClient("martlet-user") { client in
-            try await password.set(ofUser: user, client) {
-                guard try await client.users().contains(where: { $0.name == user }) else { return }
-                throw ToolFailure(
-                    .refused,
-                    "there is a user '\(user)' already",
-                    advice: "`martlet user passwd \(ShellWord.last(user))` changes the password."
-                )
-            }
+            _ = try await password.set(ofUser: user, if: .isNew, client)
             print("created user '\(user)'")
         }
     }
@@ -134,11 +141,9 @@ struct Passwd: ToolCommand {
 
     func perform() async throws {
         try await cluster.withClient("martlet-user") { client in
-            let before = try await password.set(ofUser: user, client) {
-                try await known([user], client).flatMap(\.credentials)
-            }
+            let before = try await password.set(ofUser: user, if: .exists, client)
             print("user '\(user)' has a new password")
-            for old in before.map(\.mechanism) where !password.mechanisms.contains(old) {
+            for old in before where !password.mechanisms.contains(old) {
                 Terminal.say("martlet user: the old password still works with \(old.rawValue)")
                 Terminal.say("  To change it there too, leave out --mechanism.")
             }
@@ -299,11 +304,23 @@ private func checked(_ name: String) throws {
 private func known(_ names: [String], _ client: ClusterClient) async throws -> [UserDescription] {
     let users = try await client.users()
     return try names.map { name in
-        if let user = users.first(where: { $0.name == name }) { return user }
-        throw ToolFailure(
-            .refused,
-            "there is no user '\(name)'; nothing was changed",
-            advice: "`martlet user list` shows who there is."
-        )
+        guard let user = users.first(where: { $0.name == name }) else { throw missing(name) }
+        return user
     }
+}
+
+private func missing(_ user: String) -> ToolFailure {
+    ToolFailure(
+        .refused,
+        "there is no user '\(user)'; nothing was changed",
+        advice: "`martlet user list` shows who there is."
+    )
+}
+
+private func existing(_ user: String) -> ToolFailure {
+    ToolFailure(
+        .refused,
+        "there is a user '\(user)' already",
+        advice: "`martlet user passwd \(ShellWord.last(user))` changes the password."
+    )
 }

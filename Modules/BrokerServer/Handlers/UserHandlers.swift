@@ -158,12 +158,14 @@ extension UserHandlers {
         let body = try AlterUserScramCredentialsRequest(reading: &reader, version: request.version)
         var changes = Changes()
         for deletion in body.deletions {
-            changes.add(deletion.name, deletion.mechanism) { user, mechanism in
+            changes.add(deletion.name, deletion.mechanism) { (user, mechanism) throws(Failure) in
+                user.exists = try exists(body.userCondition)
                 user.removed.append(mechanism)
             }
         }
         for upsertion in body.upsertions {
             changes.add(upsertion.name, upsertion.mechanism) { (user, mechanism) throws(Failure) in
+                user.exists = try exists(body.userCondition)
                 user.set.append(try credential(upsertion, mechanism))
             }
         }
@@ -193,6 +195,16 @@ extension UserHandlers {
                 }
             }
             changes.answer(request)
+        }
+    }
+
+    /// Whether the users of a request must exist; nil if it has no condition.
+    private static func exists(_ condition: Int8) throws(Failure) -> Bool? {
+        switch condition {
+        case 0: return nil
+        case 1: return false
+        case 2: return true
+        default: throw Failure(error: .invalidRequest, message: "unknown condition \(condition)")
         }
     }
 

@@ -23,12 +23,22 @@ public struct UserAlteration: Codable, Equatable, Sendable {
     public var set: [ScramCredential]
     /// The mechanisms whose credentials are to go.
     public var removed: [SaslMechanism]
+    /// Whether the user must exist already (true) or must not (false); nil if both will do.
+    ///
+    /// Controllers up to release 0.10.50 skip it.
+    public var exists: Bool?
 
     /// Makes a value from its fields.
-    public init(name: String, set: [ScramCredential] = [], removed: [SaslMechanism] = []) {
+    public init(
+        name: String,
+        set: [ScramCredential] = [],
+        removed: [SaslMechanism] = [],
+        exists: Bool? = nil
+    ) {
         self.name = name
         self.set = set
         self.removed = removed
+        self.exists = exists
     }
 }
 

@@ -11,6 +11,8 @@ public struct AlterUserScramCredentialsRequest: KafkaMessage {
     public var deletions: [ScramCredentialDeletion] = []
     /// `upsertions`, in all versions.
     public var upsertions: [ScramCredentialUpsertion] = []
+    /// `userCondition`, in all versions.
+    public var userCondition: Int8 = 0
 
     /// All fields at their defaults.
     public init() {}
@@ -20,7 +22,18 @@ public struct AlterUserScramCredentialsRequest: KafkaMessage {
         let flexible = true
         deletions = try reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try ScramCredentialDeletion(reading: &inner, version: version) }
         upsertions = try reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try ScramCredentialUpsertion(reading: &inner, version: version) }
-        if flexible { try reader.skipTaggedFields() }
+        if flexible {
+            let count = try reader.readTagCount()
+            for _ in 0..<count {
+                var field = try reader.readTaggedField()
+                switch field.tag {
+                case 10000:
+                    userCondition = try field.reader.readInteger(as: Int8.self)
+                    try field.reader.expectEnd()
+                default: break
+                }
+            }
+        }
     }
 
     /// Writes the fields of a version; the version must be in range.
@@ -28,7 +41,17 @@ public struct AlterUserScramCredentialsRequest: KafkaMessage {
         let flexible = true
         writer.writeArray(deletions, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
         writer.writeArray(upsertions, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
-        if flexible { writer.writeUnsignedVarint(0) }
+        if flexible {
+            // A tag whose value is the default is not written: old clients mis-skip tags.
+            let count: UInt32 = (userCondition == 0 ? 0 : 1)
+            writer.writeUnsignedVarint(count)
+            if userCondition != 0 {
+                writer.writeTaggedField(10000) {
+                    (body: inout KafkaWriter) in
+                    body.writeInteger(userCondition)
+                }
+            }
+        }
     }
 
     /// One of `deletions`.

@@ -60,10 +60,12 @@ import Testing
     private static func alter(
         _ client: TestClient,
         _ deletions: [Deletion] = [],
-        _ upsertions: [Upsertion] = []
+        _ upsertions: [Upsertion] = [],
+        condition: Int8 = 0
     ) async throws -> [String: Int16] {
         var request = AlterUserScramCredentialsRequest()
         (request.deletions, request.upsertions) = (deletions, upsertions)
+        request.userCondition = condition
         let answer = try await client.call(
             .alterUserScramCredentials,
             0,
@@ -137,6 +139,37 @@ import Testing
         let deletions = [Self.deletion("a", 1), Self.deletion("a", 2)]
         #expect(try await Self.alter(client, deletions) == ["a": 0])
         #expect(try await Self.describe(client, nil).isEmpty)
+        try await broker.stop()
+    }
+
+    @Test func `the condition reaches the controllers, and an unknown one is refused`() async throws
+    {
+        let broker = try await TestBroker.start()
+        try await Self.play(broker)
+        try await broker.reference.run { broker in
+            let controller = broker.controllers as? TestController
+            controller?.quorum = { request in
+                guard let request = request as? AlterUsersRequest else { return nil }
+                // The code shows what has arrived.
+                return AlterUsersResponse(
+                    users: request.users.map { user in
+                        let code: Int16 = user.exists == nil ? 0 : user.exists == true ? 91 : 92
+                        return NamedResult(name: user.name, errorCode: code)
+                    }
+                )
+            }
+        }
+        let client = try await broker.client()
+        let codes: [(condition: Int8, code: Int16)] = [(0, 0), (1, 92), (2, 91), (3, 42)]
+        for (condition, code) in codes {
+            let results = try await Self.alter(
+                client,
+                [Self.deletion("a", 1)],
+                [Self.upsertion("b", 1)],
+                condition: condition
+            )
+            #expect(results == ["a": code, "b": code])
+        }
         try await broker.stop()
     }
 }

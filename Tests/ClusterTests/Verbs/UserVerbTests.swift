@@ -131,6 +131,21 @@ extension ClusterTests {
             }
         }
 
+        @Test func `of many who make a user at the same time one succeeds`() async throws {
+            try await TestCluster.run("user-race", Self.oneBroker) { cluster in
+                let first = try await Self.run(cluster, "user", "create", "b", input: "secret\n")
+                try #require(first.isSuccess, "\(first.report)")
+                let script = """
+                    for n in 1 2 3 4 5 6; do echo secret | "$0" create app --bootstrap "$1" & done
+                    wait
+                    """
+                let words = [try Places.product("martlet-user"), cluster.bootstrap]
+                let all = try await runCommand("sh", ["-c", script] + words, in: cluster.directory)
+                #expect(all.output == "created user 'app'\n", "\(all.report)")
+                #expect(all.errors.contains("a user 'app' already"), "\(all.report)")
+            }
+        }
+
         @Test func `a dump hides the secrets of users, and changes no record of a client`()
             async throws
         {
