@@ -409,9 +409,7 @@ extension BrokerConnection {
         version: Int16? = nil,
         completion: @escaping (KafkaClientError?) -> Void
     ) {
-        var request = ApiVersionsRequest()
-        request.clientSoftwareName = "martlet"
-        request.clientSoftwareVersion = "0.1"
+        let request = ApiVersionsRequest.own
         // A broker that accepts the connection and stays silent counts as unreachable.
         let timeout = options.connectTimeout
         send(.apiVersions, version: version, timeout: timeout) { writer, version in

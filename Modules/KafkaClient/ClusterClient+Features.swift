@@ -20,6 +20,16 @@ public struct FeatureDescription: Equatable, Sendable {
     }
 }
 
+extension ApiVersionsRequest {
+    /// The request of this client; brokers tell it more than others, because of its name.
+    static var own: ApiVersionsRequest {
+        var request = ApiVersionsRequest()
+        request.clientSoftwareName = "martlet"
+        request.clientSoftwareVersion = "0.1"
+        return request
+    }
+}
+
 extension ClusterClient {
     /// The cluster's feature level as the asked broker knows it; nil if the broker does not tell.
     ///

@@ -26,9 +26,7 @@ extension ClusterClient {
         forLeadersOf topics: [String]? = []
     ) async throws(KafkaClientError) -> Informant {
         let named = try await describe(topics: []).brokers.map(\.address)
-        let first: Address = try await retrying { core, done in
-            core.anyConnection { result in done(result.map { $0.address }) }
-        }
+        let first = try await informantAddress()
         await prefer(first)
         guard await hearsControllers(at: first) == false else { return .first }
         // Those that it calls away may have come back since.
@@ -41,19 +39,70 @@ extension ClusterClient {
         return .other(led, insteadOf: first)
     }
 
-    /// Turns to a broker that hears a controller leader as soon as there is one.
+    /// Turns to a broker that hears a controller leader, and waits until it knows the last change.
     ///
-    /// - Returns: false if there is none until the deadline.
-    public func waitForLedBroker() async throws(KafkaClientError) -> Bool {
+    /// To hear a leader is not enough. A broker notices only after some seconds that it is cut off,
+    /// and when it is back it needs a moment to learn what it has missed. The changes that count
+    /// are those of `changes(since:after:)`. A user who may not describe the cluster cannot ask for
+    /// them, and has to believe the broker.
+    ///
+    /// - Parameter patiently: whether to go on waiting while no broker hears a leader.
+    /// - Returns: false if there is no such broker until the deadline.
+    public func waitForCurrentMetadata(
+        patiently: Bool = true
+    ) async throws(KafkaClientError) -> Bool {
         let end = NIODeadline.now() + options.deadline
-        while NIODeadline.now() < end {
+        // It is asked for only once: in a busy cluster the leader may always be ahead.
+        var needed: Int64?
+        while true {
+            switch try await turnToLedBroker() {
+            case .unled: if !patiently { return false }
+            case .first, .other:
+                let address = try await informantAddress()
+                if needed == nil { needed = await lastChange(through: address) }
+                if let needed, await hasMetadata(ofVersion: needed, at: address) { return true }
+            }
+            guard NIODeadline.now() < end else { return false }
             do { try await Task.sleep(for: .milliseconds(250)) } catch { throw .closed }
-            if case .unled = try await turnToLedBroker() { continue }
-            // A broker hears the leader a moment before it has learned what it has missed.
-            do { try await Task.sleep(for: .seconds(2)) } catch { throw .closed }
-            return true
         }
-        return false
+    }
+
+    /// The broker that answers what any broker could.
+    private func informantAddress() async throws(KafkaClientError) -> Address {
+        try await retrying { core, done in
+            core.anyConnection { result in done(result.map { $0.address }) }
+        }
+    }
+
+    /// The version of the metadata that the last change made, as the controller leader says.
+    ///
+    /// - Returns: 0 if the leader cannot be asked for that, and nil if it has not answered.
+    private func lastChange(through address: Address) async -> Int64? {
+        var rights = DescribeClusterRequest()
+        rights.includeClusterAuthorizedOperations = true
+        var request = DescribeChangesRequest()
+        // No change is so new, so the answer has only the versions.
+        request.since = .max
+        do throws(KafkaClientError) {
+            // A request without the right would stand in the broker's journal as refused.
+            let cluster: DescribeClusterResponse = try await ask(address, .describeCluster, rights)
+            let bit: Int32 = 1 << Int32(AccessOperation.describe.rawValue)
+            guard cluster.clusterAuthorizedOperations & bit != 0 else { return 0 }
+            let page: DescribeChangesResponse = try await ask(address, .describeChanges, request)
+            return page.errorCode == 0 ? max(page.lastVersion, page.forgottenVersion) : nil
+        } catch {
+            guard case .unsupported = error else { return nil }
+            return 0
+        }
+    }
+
+    /// Whether the metadata of the broker at an address have this version or a later one.
+    private func hasMetadata(ofVersion version: Int64, at address: Address) async -> Bool {
+        guard version > 0 else { return true }
+        let request = ApiVersionsRequest.own
+        let answer: ApiVersionsResponse? = try? await ask(address, .apiVersions, request)
+        // Martlet's brokers give the version of their metadata as the epoch of the features.
+        return (answer?.finalizedFeaturesEpoch ?? -1) >= version
     }
 
     /// The first broker to say that it hears a controller leader; slower ones are not waited for.

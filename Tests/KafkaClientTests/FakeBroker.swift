@@ -39,6 +39,10 @@ final class FakeBroker: Sendable {
         var clusterID = "fake"
         /// What it says of the controllers; with nil it closes the connection at that question.
         var lacksControllers: Bool?
+        /// The version of its metadata.
+        var metadataVersion: Int64 = -1
+        /// What the controller leader says of its changes; nil if the user may not ask.
+        var changes: DescribeChangesResponse?
         var topics: [String: [Partition]] = [:]
         /// The topics that a client which names them may not describe.
         var hiddenTopics: Set<String> = []

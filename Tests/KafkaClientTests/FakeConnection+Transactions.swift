@@ -30,10 +30,14 @@ extension FakeConnection {
             return producers(try DescribeProducersRequest(reading: &reader, version: version))
         case .writeTxnMarkers:
             return end(try WriteTxnMarkersRequest(reading: &reader, version: version))
+        case .describeChanges:
+            _ = try DescribeChangesRequest(reading: &reader, version: version)
+            return state.changes ?? DescribeChangesResponse()
         case .describeCluster:
             guard let lacks = state.lacksControllers else { throw KafkaCodecError.truncated }
             var response = DescribeClusterResponse()
             response.lacksControllers = lacks
+            response.clusterAuthorizedOperations = state.changes == nil ? 0 : .max
             response.brokers = state.clusterBrokers.map { id, address in
                 var broker = DescribeClusterResponse.DescribeClusterBroker()
                 (broker.brokerId, broker.host) = (id, address.host)

@@ -214,6 +214,7 @@ final class FakeConnection: ChannelInboundHandler {
 
     private func versions(_ refusal: KafkaError) -> ApiVersionsResponse {
         var response = ApiVersionsResponse()
+        response.finalizedFeaturesEpoch = state.metadataVersion
         response.errorCode = refusal.rawValue
         for api in ApiKey.allCases {
             guard let range = state.range(api) else { continue }

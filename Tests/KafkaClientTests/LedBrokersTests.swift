@@ -1,3 +1,4 @@
+import KafkaProtocol
 import Model
 import NIOCore
 import Testing
@@ -77,11 +78,52 @@ import Testing
         var options = ClientOptions()
         options.deadline = .seconds(1)
         let client = ClusterClient(bootstrap: [broker.address], options: options)
-        let isFoundWithout = try await client.waitForLedBroker()
+        let isFoundWithout = try await client.waitForCurrentMetadata()
         #expect(!isFoundWithout)
         await broker.with { $0.lacksControllers = false }
-        let isFound = try await client.waitForLedBroker()
+        let isFound = try await client.waitForCurrentMetadata()
         #expect(isFound)
+        #expect(await broker.with { $0.requests[.describeChanges] } == nil, "the user may not")
+        await client.close()
+        await broker.stop()
+    }
+
+    @Test(arguments: [false, true])
+    func `a broker is waited for until it knows the last change`(isForgotten: Bool) async throws {
+        let broker = try await FakeBroker.start()
+        await broker.with { state in
+            var changes = DescribeChangesResponse()
+            if isForgotten { changes.forgottenVersion = 8 } else { changes.lastVersion = 8 }
+            state.changes = changes
+            state.lacksControllers = false
+            state.metadataVersion = 7
+        }
+        var options = ClientOptions()
+        options.deadline = .seconds(1)
+        let client = ClusterClient(bootstrap: [broker.address], options: options)
+        let isCurrentBefore = try await client.waitForCurrentMetadata()
+        #expect(!isCurrentBefore)
+        await broker.with { $0.metadataVersion = 8 }
+        let isCurrent = try await client.waitForCurrentMetadata()
+        #expect(isCurrent)
+        await client.close()
+        await broker.stop()
+    }
+
+    @Test func `a broker that has not noticed that it is cut off is not believed`() async throws {
+        let broker = try await FakeBroker.start()
+        await broker.with { state in
+            var silence = DescribeChangesResponse()
+            silence.errorCode = KafkaError.requestTimedOut.rawValue
+            state.changes = silence
+            state.lacksControllers = false
+            state.metadataVersion = 7
+        }
+        var options = ClientOptions()
+        options.deadline = .seconds(1)
+        let client = ClusterClient(bootstrap: [broker.address], options: options)
+        let isCurrent = try await client.waitForCurrentMetadata()
+        #expect(!isCurrent)
         await client.close()
         await broker.stop()
     }

@@ -46,16 +46,17 @@ extension ClusterClient {
         }
     }
 
-    /// Waits for a broker that hears a controller leader; for checks that protect from a change.
+    /// Waits for a broker that knows what the controller leader knows; for checks before a change.
     ///
     /// The change would wait for the controllers, too, and be made whatever they know.
     public func requireCurrentMetadata() async throws {
-        if try await findCurrentMetadata() { return }
-        Terminal.say("martlet: waiting for a broker that hears one (--timeout)")
-        if try await waitForLedBroker() { return }
+        let isLed = try await findCurrentMetadata()
+        if !isLed { Terminal.say("martlet: waiting for a broker that hears one (--timeout)") }
+        if try await waitForCurrentMetadata() { return }
         throw ToolFailure(
             .refused,
-            "no broker that answers hears a controller leader; nothing was changed",
+            "no broker that answers hears a controller leader and knows its last change; "
+                + "nothing was changed",
             advice: "`martlet cluster doctor` says why."
         )
     }

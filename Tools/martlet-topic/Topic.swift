@@ -383,8 +383,14 @@ struct Delete: ToolCommand {
 
     func perform() async throws {
         try await cluster.withClient("martlet-topic") { client in
-            let isCurrent = try await client.findCurrentMetadata()
-            let named = try await client.describe(topics: names).topics
+            var isCurrent = try await client.findCurrentMetadata()
+            var named = try await client.describe(topics: names).topics
+            if isCurrent, !yes, named.contains(where: \.isUnknown) {
+                // The controllers will not be asked to delete it, so the broker must be right.
+                isCurrent = try await client.waitForCurrentMetadata(patiently: false)
+                if !isCurrent { Terminal.say("martlet: warning: what the broker says may be old") }
+                named = try await client.describe(topics: names).topics
+            }
             let topics = named.filter { !$0.isUnknown }
             // The controllers may come back in time, and know a topic that this broker lacks.
             let shown = isCurrent ? topics : named

@@ -70,6 +70,7 @@ enum ApiVersionsHandler {
             finalized.maxVersionLevel = feature.level
             response.finalizedFeatures.append(finalized)
         }
+        // Martlet's own client compares it with the version of the controllers' last change.
         response.finalizedFeaturesEpoch = Int64(clamping: metadata.version.rawValue)
     }
 

@@ -10,11 +10,14 @@ extension ClusterTests {
             shape.brokers = 1
             try await TestCluster.run("verbs-unled", shape) { cluster in
                 try await cluster.succeed("topic", "create t --partitions 1")
+                let absent = try await cluster.succeed("topic", "delete absent --if-exists")
+                #expect(absent == "topic 'absent' does not exist\n")
                 cluster.controllers[0].send(SIGKILL)
                 // The broker may not have noticed yet. An order that was sent would time out, and
                 // that has another status.
-                let early = try await cluster.attempt("topic", "delete absent")
+                let early = try await cluster.attempt("topic", "delete absent --if-exists")
                 #expect(early.exit == .status(1), "\(early.report)")
+                #expect(early.errors.contains("nothing was deleted"), "\(early.report)")
                 try await eventually("the list warns", within: .seconds(60)) {
                     try await cluster.attempt("topic", "list").errors.contains("may be old")
                 }
