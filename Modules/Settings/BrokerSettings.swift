@@ -148,7 +148,10 @@ public struct BrokerSettings: Equatable, Sendable {
         http = reader.httpSettings()
         clientListeners = reader.clientListeners()
         // Beside other listeners `off` may be meant, and the default asks nobody who they are.
-        if !clientListeners.isEmpty { group.refuseWithoutValue("client") }
+        if !clientListeners.isEmpty {
+            reader.refuseWithoutValue("listeners")
+            group.refuseWithoutValue("client")
+        }
         console = reader.consoleSettings()
         insecureClients = reader.flag("insecure_clients", default: false)
         principalRules = reader.principalRules()

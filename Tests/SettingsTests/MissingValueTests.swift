@@ -20,7 +20,7 @@ import Testing
         arguments: [
             "authorization", "peer_tls", "peer_tls.mode", "peer_tls.revoked", "tls.revoked",
             "peer_allow_list", "http_tls", "principal_rules", "login_lifetime_minutes",
-            "console.enabled", "listeners.client",
+            "console.enabled", "listeners.client", "listeners",
         ]
     )
     func `a protection without a value is not taken for off`(key: String) {
@@ -41,7 +41,7 @@ import Testing
         arguments: [
             "tls:", "super_users:", "peer_networks:", "insecure_peers:", "client_listeners:",
             "console:", "oauth:", "wal_files:", "listeners:\n  client:", "peer_allow_list: []",
-            "peer_tls:\n  ca:",
+            "peer_tls:\n  ca:", "listeners:",
         ]
     )
     func `a safe default needs no value, and an empty list is one`(lines: String) {
