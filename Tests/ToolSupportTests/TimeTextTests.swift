@@ -67,4 +67,14 @@ private let now: Int64 = 1_766_340_294_007
             #expect(JournalSource.journalTime(text) == text)
         }
     }
+
+    @Test func `a date without dashes is told from other numbers`() {
+        #expect(TimeText.withDashes("20251221") == "@2025-12-21")
+        #expect(TimeText.withDashes("2025122118") == "@2025-12-21T18:00")
+        #expect(TimeText.withDashes("202512211804") == "@2025-12-21T18:04")
+        #expect(TimeText.withDashes("20251221180454") == "@2025-12-21T18:04:54")
+        for text in ["20000000", "20250231", "202512211", "2025122125", "19991231", "latest"] {
+            #expect(TimeText.withDashes(text) == nil, "\(text)")
+        }
+    }
 }

@@ -37,6 +37,19 @@ public enum TimeText {
         return time - now > 86_400_000
     }
 
+    /// The time that a date without dashes may stand for: `@2026-12-17` for `20261217`.
+    ///
+    /// - Shape: hour, minute and second may follow, each of two digits.
+    /// - Returns: nil if the text is no such date of this century.
+    public static func withDashes(_ text: String) -> String? {
+        let form = #/(20\d\d)(\d\d)(\d\d)(\d\d)?(\d\d)?(\d\d)?/#
+        guard let match = text.wholeMatch(of: form)?.output else { return nil }
+        var time = "@\(match.1)-\(match.2)-\(match.3)"
+        if let hour = match.4 { time += "T\(hour):\(match.5 ?? "00")" }
+        if let second = match.6 { time += ":\(second)" }
+        return date(time.dropFirst()) == nil ? nil : time
+    }
+
     /// The number of a text such as `@1781000000`, whatever its unit.
     static func number(_ text: String) -> Int64? {
         let digits = text.dropFirst()

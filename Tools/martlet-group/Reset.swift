@@ -136,19 +136,24 @@ struct Reset: ToolCommand {
 
     /// Refuses a time without its `@`: as an offset it would become the end of every partition.
     private func refuseTimeAsOffset(_ plan: OffsetResetPlan) throws {
-        guard let to, let number = Int64(to), plan.changes.allSatisfy({ $0.end < number })
+        guard let to, let number = Int64(to), plan.changes.allSatisfy({ $0.end < number }),
+            let time = TimeText.withDashes(to) ?? Self.recentTime(number)
         else { return }
+        throw ToolFailure(
+            .refused,
+            "no partition has offset \(number), and it looks like a time: nothing was changed",
+            advice: "Write --to \(time) for that time, or --to latest to skip all records."
+        )
+    }
+
+    /// The time of the last ten years that a number stands for, in whatever unit; else nil.
+    private static func recentTime(_ number: Int64) -> String? {
         var time: Int64 = number < 10_000_000_000 ? number * 1_000 : number
         // Microseconds and nanoseconds.
         while time >= 1_000_000_000_000_000 { time /= 1_000 }
         let now = Terminal.wallClockMilliseconds
         let day: Int64 = 86_400_000
-        guard time > now - 3_650 * day, time < now + day else { return }
-        throw ToolFailure(
-            .refused,
-            "no partition has offset \(number), and it looks like a time: nothing was changed",
-            advice: "Write --to @\(time) for that time, or --to latest to skip all records."
-        )
+        return time > now - 3_650 * day && time < now + day ? "@\(time)" : nil
     }
 
     /// The partitions that are meant, each of which exists.

@@ -42,6 +42,9 @@ extension ClusterTests {
                     #expect(run.exit == .status(1), "\(run.report)")
                     #expect(run.errors.contains("looks like a time"), "\(run.report)")
                 }
+                let date = try await cluster.attempt("group", "reset g t --to 20250105 --yes")
+                #expect(date.exit == .status(1), "\(date.report)")
+                #expect(date.errors.contains("--to @2025-01-05 for"), "\(date.report)")
                 try await cluster.succeed("group", "reset g t --to 9999999999 --yes")
             }
         }
