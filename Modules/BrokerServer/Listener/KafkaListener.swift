@@ -69,14 +69,14 @@ public enum KafkaListener {
             // Connections inherit these. A quiet one is probed each minute, so that no firewall
             // forgets it. It ends a minute later if its client has vanished.
             .serverChannelOption(.socketOption(.so_keepalive), value: 1)
-            .serverChannelOption(.tcpOption(.secondsBeforeProbes), value: 60)
-            .serverChannelOption(.tcpOption(.secondsBetweenProbes), value: 10)
-            .serverChannelOption(.tcpOption(.probesMax), value: 6)
+            .serverChannelOption(.tcpOption(TCPOption.keepIdle), value: 60)
+            .serverChannelOption(.tcpOption(TCPOption.keepInterval), value: 10)
+            .serverChannelOption(.tcpOption(TCPOption.keepCount), value: 6)
             .serverChannelInitializer { $0.pipeline.addHandlers(AcceptPause(), limits.sockets) }
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             // The kernel would take some MiB for each client that reads nothing, which count as
             // this process's in the end. What is on its way is not limited.
-            .childChannelOption(.tcpOption(.unsentBytesMax), value: 256 << 10)
+            .childChannelOption(.tcpOption(TCPOption.unsentBytesMax), value: 256 << 10)
             // NIO keeps as many receive buffers for each connection as it may read at a time. With
             // one it keeps the first, which `ReceiveBuffers` does not let grow large.
             .childChannelOption(.maxMessagesPerRead, value: 1)
@@ -98,17 +98,6 @@ public enum KafkaListener {
                 }
             }
     }
-}
-
-extension NIOBSDSocket.Option {
-    /// `TCP_NOTSENT_LOWAT` of tcp(7): bytes that the kernel holds and has not begun to send.
-    fileprivate static let unsentBytesMax = NIOBSDSocket.Option(rawValue: 25)
-    /// `TCP_KEEPIDLE` of tcp(7).
-    fileprivate static let secondsBeforeProbes = NIOBSDSocket.Option(rawValue: 4)
-    /// `TCP_KEEPINTVL` of tcp(7).
-    fileprivate static let secondsBetweenProbes = NIOBSDSocket.Option(rawValue: 5)
-    /// `TCP_KEEPCNT` of tcp(7).
-    fileprivate static let probesMax = NIOBSDSocket.Option(rawValue: 6)
 }
 
 extension Channel {

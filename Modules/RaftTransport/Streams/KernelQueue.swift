@@ -1,3 +1,4 @@
+import InterBroker
 import NIOCore
 import NIOPosix
 
@@ -17,7 +18,7 @@ struct KernelQueue {
         guard let socket = channel as? any SocketOptionProvider else { return }
         let answer: EventLoopFuture<SIMD32<UInt64>> = socket.unsafeGetSocketOption(
             level: .tcp,
-            name: NIOBSDSocket.Option(rawValue: TCPOption.info)
+            name: TCPOption.info
         )
         var info = SIMD32<UInt64>()
         answer.assumeIsolated().whenSuccess { info = $0 }

@@ -376,11 +376,8 @@ private final class EndWatcher: ChannelInboundHandler {
 func limitSilence(_ channel: any Channel, _ limit: TimeAmount) {
     guard let options = channel.syncOptions else { return }
     let seconds = max(1, limit.nanoseconds / 1_000_000_000)
-    func set(_ name: CInt, _ value: Int64) {
-        let option = ChannelOptions.Types.SocketOption(
-            level: .tcp,
-            name: NIOBSDSocket.Option(rawValue: name)
-        )
+    func set(_ name: NIOBSDSocket.Option, _ value: Int64) {
+        let option = ChannelOptions.Types.SocketOption(level: .tcp, name: name)
         // A kernel without the option only notices later.
         try? options.setOption(option, value: SocketOptionValue(clamping: value))
     }
@@ -389,13 +386,4 @@ func limitSilence(_ channel: any Channel, _ limit: TimeAmount) {
     set(TCPOption.keepInterval, 1)
     set(TCPOption.keepCount, max(1, seconds / 2))
     set(TCPOption.userTimeout, seconds * 1000)
-}
-
-/// Linux's numbers for options that NIO has no names for.
-enum TCPOption {
-    static let keepIdle: CInt = 4
-    static let keepInterval: CInt = 5
-    static let keepCount: CInt = 6
-    static let info: CInt = 11
-    static let userTimeout: CInt = 18
 }
