@@ -51,6 +51,19 @@ import Testing
         }
     }
 
+    @Test func `a byte order mark is no part of the password in the environment`() throws {
+        setenv("MARTLET_PASSWORD", "\u{FEFF}s3 cret", 1)
+        defer { unsetenv("MARTLET_PASSWORD") }
+        try withFolder { folder in
+            let options = try options("user: alice", in: folder)
+            guard case .password("alice", let password, _) = options.login else {
+                Issue.record("\(String(describing: options.login))")
+                return
+            }
+            #expect(Array(password.utf8) == Array("s3 cret".utf8))
+        }
+    }
+
     @Test func `a token is read at each login`() throws {
         try withFolder { folder in
             write("one", to: folder + "/token")
