@@ -98,11 +98,11 @@ struct Produce: ToolCommand {
             let producer = await Producer(client, options: options) { losses.take($1) }
             var source = LineSource(makeRecord: recordMaker(for: partitions))
             while let records = source.next() {
-                losses.tellFirst()
                 try await producer.send(records)
                 // No answers hold the input back, so that all of it would wait in memory.
                 if options.acks == .none { await producer.flush() }
             }
+            losses.noteEndOfInput()
             await producer.flush()
             await producer.close()
             return (source.lineNumber, source.failure)
@@ -177,7 +177,8 @@ private final class Losses: Sendable {
         var lines = LineNumbers()
         var first: KafkaClientError?
         var mayExist = false
-        var isTold = false
+        /// Whether a loss is to be told at once, and not only at the end.
+        var tellsAtOnce = true
     }
 
     private let state = Mutex(State())
@@ -190,7 +191,11 @@ private final class Losses: Sendable {
             $0.first = $0.first ?? Self.naming(lines: report.tags, in: error)
             $0.mayExist = $0.mayExist || report.mayExist
         }
+        tellFirst()
     }
+
+    /// From now on losses are told only at the end, which is near.
+    func noteEndOfInput() { state.withLock { $0.tellsAtOnce = false } }
 
     /// Puts lines in the place of "records 0, 7: ", by which a broker counts within a batch.
     private static func naming(lines: [UInt64], in error: KafkaClientError) -> KafkaClientError {
@@ -207,13 +212,13 @@ private final class Losses: Sendable {
         return .refused(code, message: "a batch fails at line \(wrong)\(message[colon...])")
     }
 
-    /// Says once that records are lost: the input may never end.
-    func tellFirst() {
+    /// Says once that records are lost: the input may never end, and no further line may come.
+    private func tellFirst() {
         state.withLock { state in
-            guard !state.isTold, let error = state.first, let line = state.lines.first else {
+            guard state.tellsAtOnce, let error = state.first, let line = state.lines.first else {
                 return
             }
-            state.isTold = true
+            state.tellsAtOnce = false
             let fate = state.mayExist ? "may not be" : "is not"
             Terminal.say("martlet produce: line \(line) \(fate) written: \(error); going on")
         }

@@ -119,6 +119,22 @@ extension ClusterTests {
             let lines = "a:1\nno key\nb:2\n"
             let done = try await cluster.attempt("produce", "keyed --key-separator :", input: lines)
             #expect(done.errors.contains("fails at line 2: "), "\(done.report)")
+            // The input stays open, and no further line comes.
+            let (input, log) = ("\(cluster.directory)/lines", "\(cluster.directory)/lines.txt")
+            try #require(mkfifo(input, 0o600) == 0)
+            let pipe = open(input, O_RDWR | O_CLOEXEC)
+            defer { close(pipe) }
+            let verb = try ChildProcess(
+                Places.product("martlet-produce"),
+                ["keyed", "--bootstrap", cluster.bootstrap],
+                environment: commandEnvironment(),
+                input: input,
+                output: log,
+                errors: log
+            )
+            defer { verb.end() }
+            try #require(write(pipe, "no key\n", 7) == 7)
+            try await eventually("it tells of the loss") { readFile(log).contains("; going on") }
         }
 
         /// The tool does not end while its records still wait to be sent, or to be read.
