@@ -48,6 +48,10 @@ struct Renew: ToolCommand {
         where !clients.contains(name) && !machines.contains(where: { $0.name == name }) {
             throw ToolFailure(.refused, "\(store.folder) has no machine and no client '\(name)'")
         }
+        // What a renewal has written before it was killed is not due any more, and yet nobody
+        // was told to install it. This file is there until somebody is.
+        let mark = "\(store.folder)/unfinished-renewal"
+        let wasUnfinished = try SmallFiles.read(mark) != nil
         var count = 0
         func renewIfDue(_ candidate: String, _ provide: (Set<String>?) throws -> Void) throws {
             guard name.isEmpty || name.contains(candidate) else { return }
@@ -65,6 +69,9 @@ struct Renew: ToolCommand {
                 guard isSoon || store.hasFile(of: candidate, endingBefore: end) else { return }
             }
             let serials = former.flatMap { $0.1 }.map(\.serial)
+            if count == 0 {
+                try SmallFiles.write("Run martlet cert renew again.\n", to: mark, mode: 0o644)
+            }
             try provide(newKeys ? Set(serials) : nil)
             count += 1
         }
@@ -82,14 +89,23 @@ struct Renew: ToolCommand {
             }
         }
         try store.spread()
-        guard count > 0 else { return Terminal.put("nothing is due\n") }
+        guard count > 0 || wasUnfinished else { return Terminal.put("nothing is due\n") }
         if newKeys, machines.contains(where: { name.isEmpty || name.contains($0.name) }) {
             Terminal.say(Revoke.peerCaveat)
         }
+        advise(afterUnfinished: wasUnfinished)
+        try SmallFiles.remove(mark)
+    }
+
+    /// Says what is to be installed.
+    private func advise(afterUnfinished: Bool) {
+        var what = "them on their machines"
         // A machine without the new lists would go on believing the former keys.
-        let what =
-            newKeys
-            ? "them and the lists of revoked ones on every machine" : "them on their machines"
+        if newKeys { what = "them and the lists of revoked ones on every machine" }
+        if afterUnfinished {
+            Terminal.put("an earlier renewal did not end, and may have renewed any certificate\n")
+            what = "all certificates and the lists of revoked ones on every machine"
+        }
         Terminal.put(
             """
             install \(what) (martlet cert install DIR), and then: \

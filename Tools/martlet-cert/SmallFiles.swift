@@ -103,6 +103,11 @@ enum SmallFiles {
         guard chmod(path, mode) == 0 else { throw failure("change the mode of", path) }
     }
 
+    /// Removes a file, if it exists.
+    static func remove(_ path: String) throws {
+        guard unlink(path) == 0 || errno == ENOENT else { throw failure("remove", path) }
+    }
+
     /// The names in a folder, sorted; none if it does not exist.
     static func names(in folder: String) -> [String] {
         guard let handle = opendir(folder) else { return [] }

@@ -48,6 +48,20 @@ extension ClusterTests {
             )
         }
 
+        @Test func `a renewal that failed at its end is not followed by nothing is due`()
+            async throws
+        {
+            try await run(
+                """
+                cert init --broker 1=b1 --days 10 --out s; mkdir s/clients/admin/ca.crt.new
+                if cert renew --within 30 --out s; then exit 1; fi
+                rmdir s/clients/admin/ca.crt.new
+                cert renew --within 30 --out s > said; grep -q '^install all' said
+                cert renew --within 30 --out s > said; grep -qx 'nothing is due' said
+                """
+            )
+        }
+
         @Test func `installs at the same time leave the files of one of them`() async throws {
             try await run(
                 """
