@@ -1,6 +1,7 @@
 import Disk
 import Model
 import Raft
+import Synchronization
 
 // Large batches that stand in their segment before the write-ahead log tells of them.
 extension GroupStore {
@@ -50,6 +51,9 @@ extension GroupStore {
     }
 
     /// An entry that is to be written to another segment than the one that holds its batch.
+    ///
+    /// - Throws: if the disk refuses to read the batch of an only copy. That may pass, and after a
+    ///   failure no checkpoint cuts the batch off: the next start finds it where it is.
     func moved(_ entry: LoggedEntry, _ writer: SegmentWriter) throws(DiskError) -> LoggedEntry {
         guard let place = entry.place else { return entry }
         var moved = entry
@@ -60,7 +64,13 @@ extension GroupStore {
         // One failure may be chance, and the next checkpoint cuts off the old place.
         if Checksum.crc(bytes) != row.payloadCRC {
             try? files.open(path, .read).forgetCached(row.length, at: row.position)
-            bytes = try files.readIfThere(path, row.length, at: row.position)
+            do throws(DiskError) {
+                bytes = try files.open(path, .read).read(row.length, at: row.position)
+            } catch {
+                let mayGiveUp = writer.isStarting || !isOnlyCopy.load(ordering: .relaxed)
+                guard error.isMissing || (error.isUnreadable && mayGiveUp) else { throw error }
+                bytes = []
+            }
         }
         // Then this batch is damaged, and nothing else.
         bytes += [UInt8](repeating: 0, count: entry.row.length - bytes.count)

@@ -17,6 +17,8 @@ final class GroupStore: @unchecked Sendable {
     let beginning = PublishedBeginning()
     /// The durable commit index, which says where a segment may end.
     private let committed: Atomic<UInt64>
+    /// ``GroupState/hasNoOtherVoter``, for the segments' side.
+    let isOnlyCopy: Atomic<Bool>
     /// See ``GroupLog/hasReaders``.
     let hasReaders = Atomic(true)
     let directory: String
@@ -91,6 +93,7 @@ final class GroupStore: @unchecked Sendable {
         self.state = state
         identity = state.identity
         committed = Atomic(state.hardState.commit.rawValue)
+        isOnlyCopy = Atomic(state.hasNoOtherVoter)
         framedSnapshot = max(state.snapshot?.point.index ?? 0, state.start.index)
         self.segments = segments
         firsts = []
@@ -118,6 +121,7 @@ final class GroupStore: @unchecked Sendable {
         self.state = state
         identity = state.identity
         committed = Atomic(state.hardState.commit.rawValue)
+        isOnlyCopy = Atomic(state.hasNoOtherVoter)
         framedSnapshot = max(state.snapshot?.point.index ?? 0, state.start.index)
         self.segments = []
         firsts = state.segments
@@ -208,7 +212,9 @@ final class GroupStore: @unchecked Sendable {
         case .created: isCreated = true
         case .hardState(let hardState):
             committed.store(hardState.commit.rawValue, ordering: .relaxed)
+        case .configuration: isOnlyCopy.store(state.hasNoOtherVoter, ordering: .relaxed)
         case .snapshot, .prefixTruncated:
+            isOnlyCopy.store(state.hasNoOtherVoter, ordering: .relaxed)
             if let snapshot, state.snapshot != snapshot {
                 former.snapshots.insert(snapshot.point.index)
             }
@@ -284,16 +290,6 @@ final class GroupStore: @unchecked Sendable {
 
     /// Lets a segment's files go with the next checkpoint, since they could not be removed now.
     func keepForNow(_ first: LogIndex) { former.segments.insert(first) }
-
-    /// The place before the oldest segment that holds something that a snapshot at `index` does
-    /// not include; everything before it may go.
-    func placeToCut(after index: LogIndex) -> LogPoint {
-        var place = state.start
-        for segment in segments where segment.before.index <= index {
-            if segment.before.index > place.index { place = segment.before }
-        }
-        return place
-    }
 
     /// Writes what waits into segments.
     ///

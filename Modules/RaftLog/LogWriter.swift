@@ -220,6 +220,7 @@ final class LogWriter: @unchecked Sendable {
         wal.adopt(recovered.walFiles)
         fileSystem = recovered.fileSystem
         segments = recovered.segments
+        segments.isStarting = false
         segments.context.keepsInMemory = false
         segments.context.cache = cache
         registry = Mutex(recovered.stores)

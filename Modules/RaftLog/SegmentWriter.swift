@@ -12,6 +12,8 @@ final class SegmentWriter {
     let reused: ReusedFiles
     /// Unlike the rest, this may be used on any thread.
     let givenUp = GivenUpBatches()
+    /// Whether a start writes; then ``RefusedReads`` decides what a refused read means.
+    var isStarting = true
     var cluster: ClusterID
     private let partitions: String
     private let dirtyFilesMax: Int

@@ -75,6 +75,16 @@ struct WorthlessFiles {
 }
 
 extension GroupStore {
+    /// The place before the oldest segment that holds something that a snapshot at `index` does
+    /// not include; everything before it may go.
+    func placeToCut(after index: LogIndex) -> LogPoint {
+        var place = state.start
+        for segment in segments where segment.before.index <= index {
+            if segment.before.index > place.index { place = segment.before }
+        }
+        return place
+    }
+
     /// Takes the worthless segments that can go without a checkpoint, once the write-ahead log has
     /// said again where the log begins; for the writer, while it holds the segments.
     ///

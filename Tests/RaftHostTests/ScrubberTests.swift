@@ -208,7 +208,7 @@ import Testing
         // The third batch is written into this segment, but its row cannot follow it there.
         let rows = try #require(host.files.paths.first { $0.hasSuffix(".entries") })
         host.files.breakSector(of: rows, at: 0)
-        host.files.failRead(path: try path(host), times: 2)
+        host.files.loseWrite(path: try path(host), waits: false)
         write()
         #expect(cluster.run { replica.lacksEntries })
         let texts = host.log.texts

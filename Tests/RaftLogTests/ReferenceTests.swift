@@ -227,6 +227,54 @@ import Testing
         #expect(harness.failure.value == nil)
     }
 
+    /// Writes two batches, of which the second one has to move, since its row finds a bad sector.
+    ///
+    /// - Parameter spoil: gets the file of batches before the move.
+    private func moveBatch(
+        isAlone: Bool,
+        _ spoil: (MemoryFiles, String) -> Void
+    ) throws -> Harness {
+        var options = Self.options
+        options.delaysSegments = true
+        let harness = try Harness(options: options)
+        let log = try harness.create(1001, isAlone: isAlone)
+        try harness.append(log, term: 1, [makeBatch(bytes: 3000)])
+        #expect(try harness.readAll(log).count == 1)
+        try harness.append(log, term: 1, [makeBatch(bytes: 3000, seed: 1)])
+        let rows = try #require(segmentFiles(harness.files, "entries").first)
+        harness.files.breakSector(of: rows, at: 0)
+        spoil(harness.files, try #require(segmentFiles(harness.files).first))
+        harness.directory.tryAgain()
+        harness.run()
+        return harness
+    }
+
+    @Test func `an only copy gives up no batch that the disk refuses while it moves`() throws {
+        let harness = try moveBatch(isAlone: true) { $0.failRead(path: $1, times: 2) }
+        #expect(harness.failure.value != nil)
+        harness.files.restart(after: .everythingUnsynced)
+        let again = try Harness(harness.files, options: Self.options)
+        var payload: [UInt8] = []
+        try again.directory.scan(1001, from: 2, to: 2, headersOnly: false) { payload = $1 }
+        #expect(payload.count == 3000 && payload.suffix(100).contains { $0 != 0 })
+    }
+
+    @Test func `an only copy starts with consent if a batch that moves stays unreadable`() throws {
+        let harness = try moveBatch(isAlone: true) { $0.breakSector(of: $1, at: 5000) }
+        #expect(harness.failure.value != nil)
+        harness.files.restart(after: .everythingUnsynced)
+        let again = try Harness(harness.files, options: Self.options)
+        again.run()
+        #expect(again.groups[1001]?.lastIndex == 2)
+        #expect(again.failure.value == nil)
+    }
+
+    @Test func `a copy with other voters goes on without a batch that cannot move`() throws {
+        let harness = try moveBatch(isAlone: false) { $0.failRead(path: $1, times: 2) }
+        #expect(harness.failure.value == nil)
+        #expect(harness.directory.writer.segments.givenUp.take { _ in true } == [1001: [2]])
+    }
+
     @Test func `a bad sector at the end of a segment's rows costs no batch in any start`() throws {
         let harness = try Harness(options: Self.options)
         let log = try harness.create(1001, isAlone: true)
