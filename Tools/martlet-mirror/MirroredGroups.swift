@@ -8,6 +8,10 @@ struct MirroredGroups {
     private let target: ClusterClient
     /// The highest offsets that were committed here or found passed, by group.
     private var known: [String: [PartitionName: Int64]] = [:]
+    /// What groups had committed there the last time.
+    private var seen: [String: [PartitionName: Int64]] = [:]
+    /// The partitions in which a group was set back there, and is still further here.
+    private var ahead: [String: Set<PartitionName>] = [:]
     /// Why offsets were refused here the last time, by group.
     private var refusals: [String: String] = [:]
     /// Whether groups may have been missing in the list of the other cluster.
@@ -16,6 +20,8 @@ struct MirroredGroups {
     private var missesCoordinator = false
     /// The ids of the topics here to which the records were copied.
     var topicIDs: [String: UniqueID] = [:]
+    /// Writes a line for the user.
+    var say: @Sendable (String) -> Void = { Terminal.say($0) }
 
     /// What was not copied the last time, in words.
     var lacking: [String] {
@@ -60,6 +66,7 @@ struct MirroredGroups {
                 reasons[group.name] = tell(reason, of: group.name)
                 continue
             }
+            noteSetBack(of: group.name, there: there, wanted: wanted, here: here)
             for (name, present) in here {
                 let reached = max(present.offset, known[group.name]?[name] ?? -1)
                 guard let offset = wanted[name]?.offset, offset <= reached else { continue }
@@ -79,11 +86,39 @@ struct MirroredGroups {
         refusals = reasons
     }
 
+    /// Warns of a group that was set back there, and forgets how far it has once been here.
+    ///
+    /// Else a group that is reset in both clusters would get no offsets until it is that far again.
+    private mutating func noteSetBack(
+        of group: String,
+        there: [PartitionName: GroupOffset],
+        wanted: [PartitionName: GroupOffset],
+        here: [PartitionName: GroupOffset]
+    ) {
+        let former = ahead[group] ?? []
+        var further: Set<PartitionName> = []
+        for (name, committed) in there {
+            guard let offset = wanted[name]?.offset else { continue }
+            let before = seen[group, default: [:]].updateValue(committed.offset, forKey: name)
+            guard committed.offset < (before ?? 0) || former.contains(name) else { continue }
+            known[group]?[name] = nil
+            if let present = here[name], present.offset > offset { further.insert(name) }
+        }
+        ahead[group] = further.isEmpty ? nil : further
+        for topic in Set(further.map(\.topic)).subtracting(former.map(\.topic)).sorted() {
+            let line = """
+                martlet mirror: warning: group '\(group)' was set back in '\(topic)' there, but \
+                not here. Reset it here, too, or consumers that move now skip records
+                """
+            say(printable(line))
+        }
+    }
+
     /// Says why a group takes no offsets, unless that was said the last time; gives the reason.
     private func tell(_ reason: String, of group: String) -> String {
         if refusals[group] != reason {
             let line = "martlet mirror: group '\(group)' takes no offsets here: \(reason)"
-            Terminal.say(printable(line))
+            say(printable(line))
         }
         return reason
     }
