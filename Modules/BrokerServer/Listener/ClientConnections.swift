@@ -43,7 +43,7 @@ final class ClientConnections {
         self.connectionsGauge = GaugePart(metrics.connections)
         self.logger = logger
         self.memory = ClientMemory(options, limits, nextTurn: nextTurn)
-        self.watch = ConnectionWatch(nextTurn)
+        self.watch = ConnectionWatch(nextTurn, backlog: limits.backlog)
         self.limits = limits
         // 128 short records take about as long to decrypt as a full read of long ones.
         self.handshakes = TLSHandshakeQueue(eventLoop: nextTurn.eventLoop, recordsMax: 128)

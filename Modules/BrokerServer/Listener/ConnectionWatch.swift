@@ -7,7 +7,11 @@ import TLS
 ///
 /// - Thread: the event loop of the connections.
 final class ConnectionWatch {
+    /// How long a round is put off while the backlog is full.
+    private static let pause = TimeAmount.milliseconds(1)
+
     private let nextTurn: NextTurn
+    private let backlog: ShardBacklog
     /// Those with an incomplete request or unread answers.
     private var watched: [KafkaConnection] = []
     /// Those that have more to do than belongs into one turn, or that came too late for a round.
@@ -20,7 +24,10 @@ final class ConnectionWatch {
     private var lines = LineBudget<String>()
     private var dropLines = LineBudget<String>()
 
-    init(_ nextTurn: NextTurn) { self.nextTurn = nextTurn }
+    init(_ nextTurn: NextTurn, backlog: ShardBacklog = ShardBacklog()) {
+        self.nextTurn = nextTurn
+        self.backlog = backlog
+    }
 
     /// Looks at a connection once a second, until it has nothing unfinished.
     func add(_ connection: KafkaConnection) { watched.append(connection) }
@@ -48,8 +55,10 @@ final class ConnectionWatch {
     /// Counts a request that was dispatched, and says whether its connection's turn goes on.
     func goesOn(_ turn: inout DispatchTurns.Turn, after key: Int16?) -> Bool {
         let goesOn = turns.goesOn(&turn, after: key, at: nextTurn.eventLoop.now)
+        let isBacklogFull = backlog.isFull
+        if isBacklogFull { turns.endRound() }
         if turns.isRoundHalfOver { scheduleRound() }
-        return goesOn
+        return goesOn && !isBacklogFull
     }
 
     /// Lets a connection go on in another turn of the loop, after the others.
@@ -67,6 +76,9 @@ final class ConnectionWatch {
     }
 
     private func advance() {
+        guard !backlog.isFull else {
+            return nextTurn.run(after: nextTurn.eventLoop.now + Self.pause, advance)
+        }
         turns.beginRound()
         for _ in 0..<later.count {
             guard turns.roundHasTime, let connection = later.popFirst() else { break }

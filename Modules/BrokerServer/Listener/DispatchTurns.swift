@@ -43,6 +43,9 @@ struct DispatchTurns {
     /// Forgets the time that requests have taken so far.
     mutating func beginRound() { roundTime = .zero }
 
+    /// Lets no more requests begin in this round.
+    mutating func endRound() { roundTime = Self.roundTimeMax }
+
     /// Begins the turn of a connection.
     static func begin(of connection: AnyObject, at now: NIODeadline) -> Turn {
         Turn(connection: ObjectIdentifier(connection), start: now, last: now)

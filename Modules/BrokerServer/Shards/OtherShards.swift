@@ -15,13 +15,13 @@ enum ShardMessage: Sendable {
 /// The way from a shard to the others of its broker.
 ///
 /// What a turn of the event loop has for another shard leaves as one batch at the turn's end, in
-/// its order. No limit is needed here: what waits belongs to requests, and a client is read no
-/// further while too much of what it has sent is unanswered.
+/// its order. Nothing is refused here: `ShardBacklog` holds new requests back while too much waits.
 ///
 /// A broker with one shard has none of this.
 /// - Thread: the shard's event loop.
 final class OtherShards {
     private let eventLoop: any EventLoop
+    fileprivate let backlog: ShardBacklog
     /// Which shard a group belongs to.
     private(set) var map = ShardMap.single
     /// Which shard this is, counted from 0; the first one hears the controllers.
@@ -33,7 +33,10 @@ final class OtherShards {
     private var waiting: [[ShardMessage]] = []
     private var isHandOverScheduled = false
 
-    init(eventLoop: any EventLoop) { self.eventLoop = eventLoop }
+    init(eventLoop: any EventLoop, backlog: ShardBacklog) {
+        self.eventLoop = eventLoop
+        self.backlog = backlog
+    }
 
     /// Learns of the others, before the first group starts.
     func join(_ brokers: [NIOLoopBound<Broker>], _ map: ShardMap, as number: Int) {
@@ -47,6 +50,7 @@ final class OtherShards {
     /// Says and hears nothing any more.
     func leave() {
         areNone = true
+        for dropped in waiting { backlog.add(steps: -(dropped.count / ShardBacklog.stepCount)) }
         (brokers, waiting) = ([], [])
         (map, number) = (.single, 0)
     }
@@ -55,6 +59,7 @@ final class OtherShards {
     func send(_ message: ShardMessage, to shard: Int) {
         guard shard < waiting.count else { return }
         waiting[shard].append(message)
+        if waiting[shard].count.isMultiple(of: ShardBacklog.stepCount) { backlog.add(steps: 1) }
         guard !isHandOverScheduled else { return }
         isHandOverScheduled = true
         let bound = NIOLoopBound(self, eventLoop: eventLoop)
@@ -87,10 +92,11 @@ extension Broker {
     /// Other shards can send faster than this one works, so some of it may wait for later turns.
     func take(_ messages: [ShardMessage]) {
         // Most messages take too little time to read the clock for each.
-        let stepCount = 32
+        let stepCount = ShardBacklog.stepCount
         for start in stride(from: 0, to: messages.count, by: stepCount) {
             shard.messageBudget.runTimed { [self] in
                 for message in messages[start...].prefix(stepCount) { handle(message) }
+                if start + stepCount <= messages.count { others.backlog.add(steps: -1) }
             }
         }
     }

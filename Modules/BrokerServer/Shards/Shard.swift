@@ -138,7 +138,7 @@ final class Shard {
         self.partitionsGauge = GaugePart(metrics.partitions)
         self.reassigningGauge = GaugePart(metrics.reassigning)
         self.logger = logger
-        self.others = OtherShards(eventLoop: manager.eventLoop)
+        self.others = OtherShards(eventLoop: manager.eventLoop, backlog: shared.limits.backlog)
         self.leaderChanged = leaderChanged
         self.lastReport = lastReport
         self.nextTurn = NextTurn(eventLoop: manager.eventLoop)

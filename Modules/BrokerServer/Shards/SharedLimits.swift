@@ -17,6 +17,8 @@ public final class SharedLimits: Sendable {
     let bytesByAddress = Mutex<[String: Int]>([:])
     /// What the `CrowdingAddress` holds.
     let crowdingBytes = Atomic(0)
+    /// What the shards have sent each other and not yet handled.
+    let backlog = ShardBacklog()
     /// Who cleans a log, which may take all of the memory that there is for keys.
     let cleaningTurns = Mutex(CleaningTurns())
     /// What the controllers' clock says of this machine's.

@@ -1,0 +1,93 @@
+import Dispatch
+import KafkaProtocol
+import Model
+import NIOCore
+import NIOEmbedded
+import Testing
+
+@testable import BrokerServer
+
+/// What clients can make one shard hold for another one.
+@Suite(.timeLimit(.minutes(1))) struct ShardBacklogTests {
+    private static let partCount = 990
+
+    /// A produce that names the two partitions of "t" again and again, without records.
+    private static func wideProduce() -> ByteBuffer {
+        var topic = ProduceRequest.TopicProduceData()
+        topic.name = "t"
+        topic.partitionData = (0..<partCount).map { number in
+            var partition = ProduceRequest.TopicProduceData.PartitionProduceData()
+            partition.index = Int32(number % 2)
+            partition.records = nil
+            return partition
+        }
+        var request = ProduceRequest()
+        request.acks = -1
+        request.timeoutMs = 600_000
+        request.topicData = [topic]
+        return TestClient.frame(.produce, 9, request)
+    }
+
+    /// Sends wide produces while the other one of two shards does nothing, until `look` finds a
+    /// number on the client's shard; returns it when all of them are answered.
+    private func whileOtherShardStands(
+        produces count: Int,
+        _ look: @escaping @Sendable (Broker) -> Int?
+    ) async throws -> Int {
+        let broker = try await TestBroker.start(shards: 2) { $0.limits.memoryMax = 1 << 30 }
+        try await broker.createTopic("t", partitions: 2)
+        let client = try await broker.client()
+        while await !broker.reference.hasClients { await Task.yield() }
+        let place = try await broker.reference.all { $0.hasClients }.firstIndex(of: true)
+        let brokers = try await broker.reference.run { $0.others.brokers }
+        let (own, other) = (brokers[place ?? 0], brokers[1 - (place ?? 0)])
+        let frame = Self.wideProduce()
+        var bytes = ByteBuffer()
+        for _ in 0..<count { bytes.writeImmutableBuffer(frame) }
+        let mayGoOn = DispatchSemaphore(value: 0)
+        other.eventLoop.execute { mayGoOn.wait() }
+        let answers = client.send(bytes, answers: count)
+        var found: Int?
+        while found == nil {
+            found = try await own.eventLoop.submit { look(own.value) }.get()
+        }
+        mayGoOn.signal()
+        for answer in answers { _ = try await answer.get() }
+        await client.close()
+        while try await broker.reference.all({ $0.memory.held }) != [0, 0] { await Task.yield() }
+        try await broker.stop()
+        return try #require(found)
+    }
+
+    @Test func `requests stop while another shard is far behind, and go on after it`() async throws
+    {
+        let begun = try await whileOtherShardStands(produces: 200) { broker in
+            let count = broker.shard.produces.count
+            return broker.shard.shared.limits.backlog.isFull || count == 200 ? count : nil
+        }
+        let stepsOfOne = Self.partCount / 2 / ShardBacklog.stepCount
+        #expect(begun <= ShardBacklog.stepsMax / stepsOfOne + 1)
+    }
+
+    @Test func `no new round of requests begins while the backlog is full`() throws {
+        let manual = try ManualBroker()
+        defer { manual.close() }
+        manual.createTopic("t")
+        let partition = try #require(manual.broker.shard.table.partition("t", 0))
+        let channel = try manual.connect()
+        let backlog = manual.broker.shard.shared.limits.backlog
+        backlog.add(steps: ShardBacklog.stepsMax)
+        let request = ServingTests.produceRequest("t", 0, testBatch(["a"]), acks: 0)
+        var bytes = ByteBuffer()
+        for _ in 0..<3 { bytes.writeImmutableBuffer(TestClient.frame(.produce, 9, request)) }
+        manual.receive(bytes, on: channel)
+        manual.loop.advanceTime(by: .milliseconds(10))
+        manual.settle()
+        #expect(partition.highWatermark.rawValue == 1)
+
+        backlog.add(steps: -ShardBacklog.stepsMax)
+        manual.loop.advanceTime(by: .milliseconds(10))
+        manual.settle()
+        #expect(partition.highWatermark.rawValue == 3)
+    }
+}
