@@ -128,21 +128,28 @@ extension ProduceTable {
     /// Up to this size the memory of a request's partitions is not worth counting.
     private static let uncountedMax = 4 << 10
 
+    /// The memory that one partition of a request takes until it has ended.
+    ///
+    /// With several shards most batches are sent on, and take two more places in the table there.
+    private var bytesPerPart: Int {
+        let (part, request) = (MemoryLayout<Part>.stride, MemoryLayout<Request>.stride)
+        return shard.others.areNone ? part : 2 * part + request
+    }
+
     /// Counts the memory of a request's partitions as its client's, if there are many: one without
     /// records takes a few bytes in the request, and far more in this table.
     func countParts(of number: Int) {
-        let bytes = requests[number].partBytes
+        let bytes = requests[number].partCount * bytesPerPart
         guard bytes > Self.uncountedMax, let request = requests[number].request else { return }
-        requests[number].hasCountedParts = true
+        requests[number].countedPartBytes = bytes
         request.connection.reserve(bytes)
     }
 
     /// Gives back what `countParts` has counted.
     func uncountParts(of number: Int) {
-        guard requests[number].hasCountedParts, let request = requests[number].request else {
-            return
-        }
-        requests[number].hasCountedParts = false
-        request.connection.reserve(-requests[number].partBytes)
+        let bytes = requests[number].countedPartBytes
+        guard bytes > 0, let request = requests[number].request else { return }
+        requests[number].countedPartBytes = 0
+        request.connection.reserve(-bytes)
     }
 }

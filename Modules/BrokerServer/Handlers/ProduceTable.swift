@@ -77,8 +77,8 @@ final class ProduceTable {
         var isWritten = false
         /// How long its client is to wait before it sends more.
         var throttleTimeMs: Int32 = 0
-        /// Whether the memory of the partitions counts as its client's.
-        var hasCountedParts = false
+        /// The memory of the partitions that counts as its client's.
+        var countedPartBytes = 0
         /// The memory that its batches hold.
         var bytes = 0
         /// Whether it has timed out, and `bytes` still count as its client's memory.

@@ -69,6 +69,15 @@ import Testing
         #expect(begun <= ShardBacklog.stepsMax / stepsOfOne + 1)
     }
 
+    @Test func `what a produce takes on another shard counts as its client's`() async throws {
+        let held = try await whileOtherShardStands(produces: 1) { broker in
+            broker.shard.produces.count == 1 ? broker.memory.held : nil
+        }
+        let part = MemoryLayout<ProduceTable.Part>.stride
+        let elsewhere = part + MemoryLayout<ProduceTable.Request>.stride
+        #expect(held > Self.partCount * part + Self.partCount / 2 * elsewhere)
+    }
+
     @Test func `no new round of requests begins while the backlog is full`() throws {
         let manual = try ManualBroker()
         defer { manual.close() }
