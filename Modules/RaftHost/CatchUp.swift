@@ -59,15 +59,14 @@ struct CatchUpQueue {
 
     /// Adds what comes with a tick.
     ///
-    /// - Parameter share: the part of the budget that may be used now.
+    /// - Parameter share: the part of the budget that may be used now; the same for all shards.
     mutating func refill(_ share: Double = 1) {
         let bytes = share < 1 ? max(1, Int(Double(bytesPerTick) * share)) : bytesPerTick
         if balance > 0 {
-            shard.common.leave(balance, most: bytesPerTick * (shard.map.count - 1))
+            shard.common.leave(balance, most: bytes * (shard.map.count - 1))
             balance = bytes
         } else {
-            // What other shards leave is not for one whose clients would wait for it.
-            balance += bytes + (share < 1 ? 0 : shard.common.takeSpare())
+            balance += bytes + shard.common.takeSpare()
         }
         balanceBefore = balance
         isBlocked = false

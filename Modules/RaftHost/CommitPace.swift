@@ -1,8 +1,22 @@
+/// Some commits, and the time that they have taken together.
+struct CommitTimes {
+    var count = 0
+    var nanoseconds: Int64 = 0
+
+    /// Notes how long a commit has taken.
+    mutating func record(_ duration: Int64) {
+        count += 1
+        nanoseconds &+= duration
+    }
+}
+
 /// How fast replicas that lag may be filled without making producers wait longer.
 ///
 /// The measure is the time that commits take. If it rises clearly over its usual value while
 /// replicas are filled, half as much is sent, and then a little more in each period, until it rises
 /// again.
+///
+/// A process has one for all of its shards, since they use the same disks and network.
 struct CommitPace {
     /// Ticks in a period: a second.
     static let periodTicks = 10
@@ -18,37 +32,36 @@ struct CommitPace {
     /// Whether commits take clearly longer than usual.
     private(set) var isStrained = false
 
-    private var commits = 0
-    private var nanoseconds: Int64 = 0
+    private var commits = CommitTimes()
     /// The usual time of a commit in nanoseconds; nil before the first one.
     private var usual: Double?
     private var ticks = 0
     private var wasFilling = false
 
-    /// Notes how long a commit has taken.
-    mutating func record(_ duration: Int64) {
-        commits += 1
-        nanoseconds &+= duration
+    /// Notes what a shard has done since its last tick.
+    ///
+    /// - Parameter isFilling: whether it has sent anything to replicas that lag.
+    mutating func note(_ times: CommitTimes, isFilling: Bool) {
+        commits.count += times.count
+        commits.nanoseconds &+= times.nanoseconds
+        wasFilling = wasFilling || isFilling
     }
 
     /// Lets a tick go by.
-    ///
-    /// - Parameter isFilling: whether anything was sent to replicas that lag since the last one.
-    mutating func tick(isFilling: Bool) {
+    mutating func tick() {
         ticks += 1
-        wasFilling = wasFilling || isFilling
         guard ticks == Self.periodTicks else { return }
         judge()
-        (ticks, commits, nanoseconds, wasFilling) = (0, 0, 0, false)
+        (ticks, commits, wasFilling) = (0, CommitTimes(), false)
     }
 
     private mutating func judge() {
-        guard commits >= Self.commitsMin else {
+        guard commits.count >= Self.commitsMin else {
             isStrained = false
             share = 1
             return
         }
-        let mean = Double(nanoseconds) / Double(commits)
+        let mean = Double(commits.nanoseconds) / Double(commits.count)
         let before = usual ?? mean
         // A millisecond more is no harm, whatever the usual value.
         isStrained = mean > 1.5 * before + 1_000_000

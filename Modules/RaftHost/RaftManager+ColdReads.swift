@@ -30,7 +30,10 @@ extension RaftManager {
 
     /// Lets a tick's bytes come in and reads what may be read now.
     func tickCatchUps() {
-        if options.sparesProducers { pace.tick(isFilling: catchUps.wasUsed) }
+        if options.sparesProducers {
+            pace = shard.common.tickPace(of: shard, commitTimes, isFilling: catchUps.wasUsed)
+        }
+        commitTimes = CommitTimes()
         catchUps.refill(pace.share)
         if catchUps.isTurnOfBases { answerBaseQuestions() }
         // Only here all are looked at: there may be thousands, and some need no balance.

@@ -53,8 +53,10 @@ public final class RaftManager {
     private var hasFailed = false
     /// Reads for replicas that lag far behind.
     var catchUps: CatchUpQueue
-    /// How much of their budget they may use.
+    /// How much of their budget they may use, as of the last tick.
     var pace = CommitPace()
+    /// The commits here since the last tick.
+    var commitTimes = CommitTimes()
     /// States that are read or sent for replicas that lag far behind.
     var snapshotsUnderWay = 0 {
         didSet {

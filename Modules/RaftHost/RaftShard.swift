@@ -63,6 +63,8 @@ final class CommonLimits: Sendable {
     let linkVerdict = Mutex(LinkWatch.Verdict.sound)
     /// What managers have not needed of their shares for replicas that lag; bytes.
     private let spareCatchUp = Mutex(0)
+    /// Which part of the budget for these replicas may be used.
+    private let pace = Mutex(CommitPace())
     /// The shards that have read all of their logs since the last time that all had.
     private let scrubbed = Mutex<Set<Int>>([])
     /// The directories to which other shards than the first one have submitted something since its
@@ -83,6 +85,17 @@ final class CommonLimits: Sendable {
         guard shard.map != .single else { return hasSubmitted }
         let others = self.hasSubmitted.exchange(0, ordering: .relaxed)
         return DirectorySet(bits: hasSubmitted.bits | others)
+    }
+
+    /// Notes what a shard has done since its last tick, and gives the pace of the whole process.
+    ///
+    /// Only the ticks of the first shard move its time on.
+    func tickPace(of shard: RaftShard, _ times: CommitTimes, isFilling: Bool) -> CommitPace {
+        pace.withLock { pace in
+            pace.note(times, isFilling: isFilling)
+            if shard.number == 0 { pace.tick() }
+            return pace
+        }
     }
 
     /// Leaves bytes to others; never more than `most` wait for them.

@@ -156,7 +156,7 @@ extension Replica {
             case .committed, .copied:
                 let duration = now - first.proposed
                 manager.metrics.commitDuration.recordNanoseconds(duration.nanoseconds)
-                manager.pace.record(duration.nanoseconds)
+                manager.commitTimes.record(duration.nanoseconds)
             }
             tell(first.proposer, first.done)
         }

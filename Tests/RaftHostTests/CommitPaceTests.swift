@@ -13,8 +13,10 @@ import Testing
         commits: Int = 100,
         isFilling: Bool
     ) {
-        for _ in 0..<commits { pace.record(milliseconds * Self.millisecond) }
-        for _ in 0..<CommitPace.periodTicks { pace.tick(isFilling: isFilling) }
+        var times = CommitTimes()
+        for _ in 0..<commits { times.record(milliseconds * Self.millisecond) }
+        pace.note(times, isFilling: isFilling)
+        for _ in 0..<CommitPace.periodTicks { pace.tick() }
     }
 
     @Test func `nothing is held back while nobody writes`() {

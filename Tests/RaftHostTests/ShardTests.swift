@@ -49,7 +49,7 @@ import Testing
         let files = MemoryFiles()
         let executor = ManualExecutor()
 
-        init(shards count: Int) throws {
+        init(shards count: Int, options: RaftHostOptions = RaftHostOptions()) throws {
             try files.makeDirectory("/data")
             var random = TestRandom(state: 1)
             let map = ShardMap(count: count)
@@ -71,6 +71,7 @@ import Testing
                     eventLoop: loops[shard.number],
                     directory: directory,
                     shard: shard,
+                    options: options,
                     random: random,
                     metrics: metrics,
                     logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
@@ -264,5 +265,36 @@ import Testing
             }
         }
         #expect((95_000...103_000).contains(used))
+    }
+
+    /// Clients write on all shards, or only on others than the one with a replica that lags.
+    @Test(arguments: [[0, 1, 2, 3], [1]])
+    func `a replica that lags is filled at the pace of the whole process`(writing: [Int]) throws {
+        var options = RaftHostOptions()
+        options.sparesProducers = true
+        options.catchUpBytesPerSecond = 64_000
+        let process = try Process(shards: 4, options: options)
+        let filling = process.managers[3]
+        /// Lets seconds go by in which each commit takes so long; gives what was read in the last.
+        func pass(seconds: Int, milliseconds: Int64) -> Int {
+            var used = 0
+            for tick in 0..<seconds * CommitPace.periodTicks {
+                if tick % CommitPace.periodTicks == 0 { used = 0 }
+                for shard in writing {
+                    let manager = process.managers[shard]
+                    for _ in 0..<5 { manager.commitTimes.record(milliseconds * 1_000_000) }
+                }
+                for manager in process.managers { manager.tick() }
+                while filling.catchUps.hasBalance {
+                    filling.catchUps.spend(10)
+                    used += 10
+                }
+            }
+            return used
+        }
+        #expect(pass(seconds: 15, milliseconds: 4) == 64_000)
+        // A sixteenth of the budget is the least.
+        #expect(pass(seconds: 8, milliseconds: 40) == 4_000)
+        #expect(process.managers.allSatisfy { $0.isStrained })
     }
 }
