@@ -65,6 +65,8 @@ final class CommonLimits: Sendable {
     private let spareCatchUp = Mutex(0)
     /// Which part of the budget for these replicas may be used.
     private let pace = Mutex(CommitPace())
+    /// The shards whose scrubbers had work at their last ticks.
+    private let scrubbing = Mutex<Set<Int>>([])
     /// The shards that have read all of their logs since the last time that all had.
     private let scrubbed = Mutex<Set<Int>>([])
     /// The directories to which other shards than the first one have submitted something since its
@@ -108,6 +110,14 @@ final class CommonLimits: Sendable {
         spareCatchUp.withLock { spare in
             defer { spare = 0 }
             return spare
+        }
+    }
+
+    /// Notes whether a shard's scrubber has work, and tells how many others have.
+    func noteScrubbing(_ hasWork: Bool, by shard: RaftShard) -> Int {
+        scrubbing.withLock { shards in
+            if hasWork { shards.insert(shard.number) } else { shards.remove(shard.number) }
+            return shards.count - (hasWork ? 1 : 0)
         }
     }
 

@@ -68,7 +68,7 @@ final class Scrubber {
     private var pauseTicks = 0
     private var coldReads: UInt64 = 0
     /// How much may still be read in this tick.
-    private var bytesLeft = 0
+    private(set) var bytesLeft = 0
 
     /// How much is read at once.
     static let sliceBytes = 1 << 20
@@ -98,7 +98,14 @@ final class Scrubber {
 
     // MARK: Pace
 
+    /// Whether anything is to be read now.
+    private var hasWork: Bool {
+        wantedPart != nil || !wanted.isEmpty || pass.map { isDue($0) } == true
+    }
+
     func tick() {
+        // Shards without work get no share: a recovery or a move may wait for a single log.
+        let otherReaders = manager.shard.common.noteScrubbing(hasWork, by: manager.shard)
         guard !isReading else {
             pauseTicks += 1
             return
@@ -108,7 +115,7 @@ final class Scrubber {
             return
         }
         let reads = manager.directory.coldReadCount
-        let share = Self.bytesPerTick / manager.shard.map.count
+        let share = Self.bytesPerTick / (1 + otherReaders)
         bytesLeft = reads == coldReads ? share : 1
         coldReads = reads
         beginPass()

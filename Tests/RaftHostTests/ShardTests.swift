@@ -240,6 +240,21 @@ import Testing
         #expect(!common.noteScrubbed(by: shards[0], isWhole: true))
     }
 
+    @Test func `only the shards that have logs to scrub share the budget for that`() throws {
+        let process = try Process(shards: 4)
+        let (manager, other) = (process.managers[1], process.managers[2].shard)
+        manager.startScrubbing(every: .seconds(0))
+        // The first tick may find that others have read from the disk.
+        for _ in 0..<2 { manager.tick() }
+        #expect(manager.scrubber?.bytesLeft == Scrubber.bytesPerTick)
+        #expect(other.common.noteScrubbing(true, by: other) == 0)
+        manager.tick()
+        #expect(manager.scrubber?.bytesLeft == Scrubber.bytesPerTick / 2)
+        #expect(other.common.noteScrubbing(false, by: other) == 0)
+        manager.tick()
+        #expect(manager.scrubber?.bytesLeft == Scrubber.bytesPerTick)
+    }
+
     @Test func `shards share the budget for replicas that lag`() {
         let shards = RaftShard.all(ShardMap(count: 4))
         var queues = shards.map { CatchUpQueue(bytesPerTick: 1000, of: $0) }
