@@ -56,6 +56,7 @@ extension RaftManager {
         tickLines()
         readGivenUpBatches()
         summarizeDamage()
+        directory.resizeTails(ofShard: shard.number)
         // Once for all shards: each time costs the writer some writes.
         let unsettled = shard.common.mustSettle(hasSubmitted, shard)
         if !unsettled.isEmpty {

@@ -35,6 +35,13 @@ extension LogDirectory {
         return try groupLog(store, segmentsAtStart(store))
     }
 
+    /// Lets a shard's memory for recent payloads grow or shrink with what all shards need.
+    ///
+    /// To be called at each tick, for one of the directories that share this memory.
+    ///
+    /// - Thread: the shard's event loop.
+    public func resizeTails(ofShard shard: Int) { tails[shard].takeShare(of: shard) }
+
     private func groupLog(
         _ store: GroupStore,
         _ reader: SegmentReader

@@ -77,13 +77,15 @@ public final class LogDirectory: Sendable {
         files = writer.files
         options = writer.options
         self.shards = shards
+        let tailShares = TailShares(bytesMax: writer.options.tailCacheBytes, loops: shards.count)
         self.tails =
             tails
             ?? (0..<shards.count).map { _ in
                 TailCache(
                     bytesMax: writer.options.tailCacheBytes / shards.count,
                     unreadBytesMax: writer.options.unreadTailBytesMax,
-                    gauge: writer.options.metrics.tailCacheBytes
+                    gauge: writer.options.metrics.tailCacheBytes,
+                    shares: shards.count > 1 ? tailShares : nil
                 )
             }
     }

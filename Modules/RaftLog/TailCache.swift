@@ -11,7 +11,11 @@ import Telemetry
 final class TailCache: @unchecked Sendable {
     // `@unchecked Sendable`: the directory carries it between threads, but only `GroupLog`s touch
     // it, and all that get the same cache belong to one event loop.
-    private let bytesMax: Int
+    private(set) var bytesMax: Int
+    /// What all event loops divide among them; nil if there is no other one.
+    private let shares: TailShares?
+    /// How many bytes were dropped for lack of room since the last look at `shares`.
+    private var droppedBytes = 0
     /// See ``RaftLogOptions/unreadTailBytesMax``.
     let unreadBytesMax: Int
     private let metric: GaugeMetric
@@ -23,8 +27,9 @@ final class TailCache: @unchecked Sendable {
     /// follows this link.
     let sentinel = TailLink()
 
-    init(bytesMax: Int, unreadBytesMax: Int, gauge: GaugeMetric) {
+    init(bytesMax: Int, unreadBytesMax: Int, gauge: GaugeMetric, shares: TailShares? = nil) {
         self.bytesMax = bytesMax
+        self.shares = shares
         self.unreadBytesMax = unreadBytesMax
         metric = gauge
         // Caches of several loops are counted together, with each append.
@@ -79,6 +84,15 @@ final class TailCache: @unchecked Sendable {
         return own
     }
 
+    /// Takes the share that this cache's event loop has now, and drops what is beyond it.
+    func takeShare(of loop: Int) {
+        guard let shares else { return }
+        bytesMax = shares.share(of: loop, dropped: droppedBytes)
+        evict()
+        // What is dropped only to make room for others must not bring that room back.
+        droppedBytes = 0
+    }
+
     /// So many groups are looked at for an entry.
     static let looksMax = 8
 
@@ -94,7 +108,9 @@ final class TailCache: @unchecked Sendable {
                 continue
             }
             // A little more than is needed, so that the next entries find room without a look.
+            let before = bytes
             owner.dropPayloads(atLeast: bytes - bytesMax + bytesMax / 1024)
+            droppedBytes &+= before - bytes
             if owner.tail.heldBytes == 0 {
                 // Its next append brings it back.
                 oldest.unlink()

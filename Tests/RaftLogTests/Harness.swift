@@ -100,7 +100,8 @@ final class Harness {
         options: RaftLogOptions = Harness.options,
         hasReaders: Bool = false,
         refers: Bool? = nil,
-        consents: Bool = true
+        consents: Bool = true,
+        shards: ShardMap = .single
     ) throws {
         // Who sets a size for it wants it.
         let refers = refers ?? (options.referencedBytesMin < RaftLogOptions().referencedBytesMin)
@@ -121,6 +122,7 @@ final class Harness {
             readers[1],
             housekeeper: hasReaders ? reader : nil,
             options: options,
+            shards: shards,
             cluster: Self.cluster,
             random: &random,
             onFailure: { failure.set($0) }

@@ -37,6 +37,28 @@ import Testing
         }
     }
 
+    @Test func `a busy log gets memory from the event loops that are idle`() throws {
+        var options = Harness.options
+        options.tailCacheBytes = 80_000
+        let harness = try Harness(options: options, shards: ShardMap(count: 4))
+        let caches = harness.directory.tails
+        let logs = try (1001...1002).map { try harness.create($0) }
+        let shards = logs.map { harness.directory.shards.shard(of: $0.identity.group) }
+        for (log, shard) in zip(logs, shards) {
+            log.hasReaders = true
+            for _ in 0..<200 {
+                try harness.append(log, term: 1, [makeBatch(bytes: 1_000)])
+                log.releaseTail(upTo: log.lastIndex)
+                for one in caches.indices { harness.directory.resizeTails(ofShard: one) }
+            }
+            // Its even share would be 20,000 bytes.
+            #expect(caches[shard].bytes > 40_000)
+            #expect(caches.allSatisfy { $0.bytesMax >= 10_000 && $0.bytes <= $0.bytesMax })
+            #expect(caches.reduce(0) { $0 + $1.bytes } <= options.tailCacheBytes)
+        }
+        #expect(caches[shards[0]].bytes < 15_000)
+    }
+
     @Test func `few logs are looked at for an entry, though all need what they have`() throws {
         var options = Harness.options
         options.tailCacheBytes = 3_000
