@@ -17,6 +17,7 @@ private struct ShardParts: Sendable {
     let logs: NIOLoopBound<[GroupLog]>
     let manager: NIOLoopBound<RaftManager>
     let broker: NIOLoopBound<Broker>
+    let controllers: NIOLoopBound<LinkAccess>
 }
 
 // The log is opened, and what lives on the event loops is built: one after the other.
@@ -38,8 +39,10 @@ extension BrokerDaemon {
         limits.awaitClusterTime()
         var parts: [ShardParts] = []
         for (shard, logs) in zip(shards, logs) {
+            let first = parts.first?.controllers
             let made = try await logs.eventLoop.submit { [self] in
-                makeBroker(shard, directories, logs, state, link, limits)
+                let controllers = LinkAccess(link: link, eventLoop: logs.eventLoop, first: first)
+                return makeBroker(shard, directories, logs, state, controllers, limits)
             }.get()
             parts.append(made)
         }
@@ -97,7 +100,7 @@ extension BrokerDaemon {
         _ directories: BrokerDirectories,
         _ logs: NIOLoopBound<[GroupLog]>,
         _ state: BrokerStateFile,
-        _ link: ControllerLink,
+        _ controllers: LinkAccess,
         _ limits: SharedLimits
     ) -> ShardParts {
         let loop = logs.eventLoop
@@ -118,7 +121,7 @@ extension BrokerDaemon {
             manager: manager,
             // The first one keeps the metadata, and gives them to the others.
             journal: shard.number == 0 ? journal(on: loop) : nil,
-            controllers: LinkAccess(link: link, eventLoop: loop, shardCount: shard.map.count),
+            controllers: controllers,
             brokers: brokerLink(state, on: loop),
             metrics: BrokerMetrics(),
             logger: common.logger
@@ -127,7 +130,8 @@ extension BrokerDaemon {
             shard: shard,
             logs: logs,
             manager: NIOLoopBound(manager, eventLoop: loop),
-            broker: NIOLoopBound(broker, eventLoop: loop)
+            broker: NIOLoopBound(broker, eventLoop: loop),
+            controllers: NIOLoopBound(controllers, eventLoop: loop)
         )
     }
 

@@ -7,12 +7,15 @@ public import NIOCore
 /// The handlers' way to the controllers: from the event loop into the link, and back.
 ///
 /// Each question takes one of the controller's connections, which heartbeats need, too. So those of
-/// clients take turns; the few of the broker itself do not wait behind them.
+/// clients take turns; the few of the broker itself do not wait behind them. The turns of all
+/// shards are taken on the first one: a client has one connection, and may need all of them.
 ///
 /// - Thread: the event loop of its shard.
 public final class LinkAccess: ControllerAccess {
     private let link: ControllerLink
     private let eventLoop: any EventLoop
+    /// The way of the first shard; nil if this is that one.
+    private let first: NIOLoopBound<LinkAccess>?
     /// Changes that wait while no controller leads.
     private let patientTurns: WorkTurns
     /// The other questions of clients, such as those of an operator who wants to know why.
@@ -27,10 +30,17 @@ public final class LinkAccess: ControllerAccess {
     static let underWayMax = 32
 
     /// Makes the way for one of a broker's shards, which runs on this event loop.
-    public init(link: ControllerLink, eventLoop: any EventLoop, shardCount: Int = 1) {
+    ///
+    /// - Parameter first: the way of the first shard; nil if this is that one.
+    public init(
+        link: ControllerLink,
+        eventLoop: any EventLoop,
+        first: NIOLoopBound<LinkAccess>? = nil
+    ) {
         self.link = link
         self.eventLoop = eventLoop
-        let ofOne = max(4, LinkAccess.underWayMax / shardCount)
+        self.first = first
+        let ofOne = LinkAccess.underWayMax
         func makeTurns() -> WorkTurns {
             WorkTurns(
                 eventLoop: eventLoop,
@@ -65,6 +75,14 @@ public final class LinkAccess: ControllerAccess {
         eventLoop.preconditionInEventLoop()
         let end = NIODeadline.now() + time
         guard let requester else { return send(request, for: nil, until: end, completion) }
+        if let first {
+            let bound = NIOLoopBound(completion, eventLoop: eventLoop)
+            return first.eventLoop.execute {
+                first.value.ask(request, for: requester, waiting: time) { result in
+                    bound.eventLoop.execute { bound.value(result) }
+                }
+            }
+        }
         let turns = time > .zero ? patientTurns : quickTurns
         turns.run(for: requester.address ?? "", within: time.forTurn) { [self] done in
             send(request, for: requester, until: end) { result in

@@ -153,4 +153,37 @@ import Testing
         #expect(reason == nil)
         #expect(controller.creations.withLock { $0.count } <= LinkAccess.underWayMax)
     }
+
+    @Test func `a client of any shard gets all turns of its address`() async throws {
+        let broker = try await TestBroker.start(shards: 2)
+        let executor = ThreadExecutor(name: "state")
+        let state = try BrokerStateFile.ofFirstBroker(on: executor)
+        try await state.save(TestController.cluster)
+        let controller = Controller(refusals: 0)
+        let link = ControllerLink(.ofFirstBroker(), state: state, logger: broker.log.logger) {
+            _,
+            _ in controller
+        }
+        let first = try await broker.reference.run {
+            NIOLoopBound(LinkAccess(link: link, eventLoop: $0.eventLoop), eventLoop: $0.eventLoop)
+        }
+        let isAnswered = await broker.reference.wait(on: RaftGroupID(1)) {
+            (broker, done: @escaping @Sendable (Bool) -> Void) in
+            let access = LinkAccess(link: link, eventLoop: broker.eventLoop, first: first)
+            let client = Requester(.anonymous, address: "10.0.0.7")
+            access.ask(ControllerDeleteTopicsRequest(topics: []), for: client) { result in
+                for _ in 0..<100 {
+                    access.ask(ControllerCreateTopicsRequest(topics: []), for: client) { _ in }
+                }
+                done((try? result.get()) != nil && broker.eventLoop.inEventLoop)
+            }
+        }
+        #expect(isAnswered)
+        try await eventually("the address has all of its turns") {
+            controller.creations.withLock { $0.count } >= LinkAccess.underWayMax
+        }
+        #expect(controller.creations.withLock { $0.count } == LinkAccess.underWayMax)
+        try await broker.stop()
+        executor.stop()
+    }
 }
