@@ -254,8 +254,10 @@ enum BrokerLogLines {
 
     // MARK: Recovery
 
-    static func recovered(groups: Int, milliseconds: Int, _ logger: Logger) {
-        logger.info("Recovered \(groups) partitions from disk in \(milliseconds) ms")
+    static func recovered(groups: Int, milliseconds: Int, by shards: OtherShards, _ logger: Logger)
+    {
+        let part = shards.areNone ? "" : " (shard \(shards.number + 1) of \(shards.map.count))"
+        logger.info("Recovered \(groups) partitions from disk in \(milliseconds) ms\(part)")
     }
 
     static func directoryMissing(_ missing: FurtherDirectories.Missing, _ logger: Logger) {

@@ -5,6 +5,7 @@ public import Model
 public import NIOCore
 import Raft
 import RaftLog
+import Synchronization
 import Telemetry
 
 /// What a manager knows of the room on the disk of a data directory.
@@ -28,8 +29,6 @@ struct DiskView {
     var dueLooks: UInt64 = 0
     /// Whether so little is left above the limit that clients could fill it within a second.
     var isNearLimit = false
-    /// Whether the end of the allowance was reported.
-    var hasRefused = false
     /// At how many looks in a row the file system has not said how much room it has.
     var failedLooks = 0
 
@@ -165,8 +164,10 @@ extension RaftManager {
         let half = (look.room.disk.bytesFree + look.held) / 2 / UInt64(shard.map.count)
         if before != state {
             storage.disk.allowance = half
-            storage.disk.hasRefused = false
-            if shard.number == 0 { tell(of: storage, after: before, room: look.left) }
+            if shard.number == 0 {
+                shard.common.refusingDirectories.withLock { _ = $0.remove(storage.number) }
+                tell(of: storage, after: before, room: look.left)
+            }
         }
         if storage.submitted.isEmpty || !storage.log.isShortOfRoom {
             storage.disk.logAllowance = UInt64(shareOfLog(in: storage))
@@ -270,8 +271,10 @@ extension RaftManager {
             return false
         }
         if message.index <= replica.log.lastIndex { replica.refusedIndex = first }
-        if !storage.disk.hasRefused { LogLines.followsNoMore(logger) }
-        storage.disk.hasRefused = true
+        let isFirst = shard.common.refusingDirectories.withLock {
+            $0.insert(storage.number).inserted
+        }
+        if isFirst { LogLines.followsNoMore(logger) }
         return true
     }
 }

@@ -61,6 +61,8 @@ final class CommonLimits: Sendable {
     let repairs = Atomic(0)
     /// What the first shard thinks of this daemon's link.
     let linkVerdict = Mutex(LinkWatch.Verdict.sound)
+    /// The directories of which the journal has said that their followers take no more records.
+    let refusingDirectories = Mutex<Set<Int>>([])
     /// What managers have not needed of their shares for replicas that lag; bytes.
     private let spareCatchUp = Mutex(0)
     /// Which part of the budget for these replicas may be used.

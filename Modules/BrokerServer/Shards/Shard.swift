@@ -281,6 +281,7 @@ extension Shard {
         BrokerLogLines.recovered(
             groups: logs.count,
             milliseconds: Int(seconds * 1000 + attoseconds / 1_000_000_000_000_000),
+            by: others,
             logger
         )
     }
