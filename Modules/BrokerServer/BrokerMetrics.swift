@@ -24,6 +24,7 @@ public final class BrokerMetrics: Sendable {
     let reassigning: GaugeMetric
     let metadataVersion: GaugeMetric
     let shards: GaugeMetric
+    let shardBacklog: GaugeMetric
     let connections: GaugeMetric
     let clientMemory: GaugeMetric
     let registry: MetricsRegistry
@@ -79,6 +80,7 @@ public final class BrokerMetrics: Sendable {
         reassigning = registry.gauge(.partitionsReassigning)
         metadataVersion = registry.gauge(.metadataVersion)
         shards = registry.gauge(.shards)
+        shardBacklog = registry.gauge(.shardBacklog)
         connections = registry.gauge(.connections, ["listener": "client"])
         clientMemory = registry.gauge(.clientMemory)
         var requests: [Requests?] = []

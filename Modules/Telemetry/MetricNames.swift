@@ -268,6 +268,12 @@ extension MetricName {
         .gauge,
         "Event loops that this broker's partitions and clients are spread over."
     )
+    /// What the event loops of a broker have yet to do for each other.
+    public static let shardBacklog = MetricName(
+        "martlet_shards_backlog",
+        .gauge,
+        "Messages that wait for another event loop. From 65,536 on, new requests wait, too."
+    )
     /// Answers that told a client to wait, by API.
     public static let quotaWaits = MetricName(
         "martlet_quota_waits_total",
@@ -412,6 +418,7 @@ extension MetricName {
         coldReads, segmentBytes, reusedFileBytes, scrubbedBytes, scrubFindings, scrubLastPass,
         compactions, compactedBytes, diskBytesFree, diskBytes, diskState,
         kafkaRequests, kafkaRequestDuration, kafkaConnectionsClosed, quotaWaits, shards,
+        shardBacklog,
         clientMemory, tlsHandshakeFailures, certificateExpiry, accessDenied,
         producedBytes, producedRecords, fetchedBytes, fetchesWaiting, produceDuplicates, partitions,
         logBytes, partitionEndOffset, groupCommittedOffset, partitionTransactionHanging,

@@ -167,6 +167,7 @@ final class Shard {
         shares.tick()
         delays.tick(ticks)
         announceNews(ticks)
+        metrics.shardBacklog.set(shared.limits.backlog.messageCount)
         guard ticks % 10 == 0 else { return upkeep.cleanNextLog() }
         upkeep.tendLogs()
         upkeep.cleanLogs()

@@ -17,6 +17,9 @@ final class ShardBacklog: Sendable {
 
     private let steps = Atomic(0)
 
+    /// About how many messages wait.
+    var messageCount: Int { steps.load(ordering: .relaxed) * Self.stepCount }
+
     /// Whether requests have to wait.
     var isFull: Bool { steps.load(ordering: .relaxed) >= Self.stepsMax }
 

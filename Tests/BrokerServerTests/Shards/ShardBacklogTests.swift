@@ -3,6 +3,7 @@ import KafkaProtocol
 import Model
 import NIOCore
 import NIOEmbedded
+import Telemetry
 import Testing
 
 @testable import BrokerServer
@@ -93,6 +94,8 @@ import Testing
         manual.loop.advanceTime(by: .milliseconds(10))
         manual.settle()
         #expect(partition.highWatermark.rawValue == 1)
+        manual.broker.shard.tick(1, isLed: true)
+        #expect(manual.broker.metrics.shardBacklog.value == 65_536)
 
         backlog.add(steps: -ShardBacklog.stepsMax)
         manual.loop.advanceTime(by: .milliseconds(10))
