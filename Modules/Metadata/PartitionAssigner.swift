@@ -27,6 +27,9 @@ public enum AssignmentError: Error, Equatable, Sendable, CustomStringConvertible
 /// The replicas of a partition are in as many racks as possible, as long as brokers that are online
 /// and have room allow it. Brokers without a rack count as one rack.
 ///
+/// Of brokers that lead equally many, a new partition is led by the one whose copy will lie in the
+/// data directory with the fewest leaders.
+///
 /// If brokers are equal, the one that shares fewer partitions wins, then the one with the lower id.
 /// So the same input always gives the same result.
 public struct PartitionAssigner: Sendable {
@@ -82,6 +85,8 @@ public struct PartitionAssigner: Sendable {
     }
 
     private var candidates: [Candidate]
+    /// Nil if no broker is known to have several data directories.
+    private var directories: DirectoryLeaders?
 
     /// The most replicas that `extend` may leave on a broker.
     ///
@@ -98,6 +103,7 @@ public struct PartitionAssigner: Sendable {
     /// Makes an assigner for the brokers of a cluster.
     public init(_ metadata: ClusterMetadata) {
         self.init(metadata.loads())
+        directories = DirectoryLeaders(metadata)
     }
 
     /// Gives brokers with full disks replicas only if too few others are online.
@@ -153,7 +159,7 @@ public struct PartitionAssigner: Sendable {
             throw .insufficientBrokers(need: replicationFactor, have: staying)
         }
         var placed = (0..<partitions).map { _ in place(replicationFactor) }
-        for partition in placed.indices { lead(&placed[partition]) }
+        for partition in placed.indices { leadNew(&placed[partition]) }
         while improveLeaders(of: &placed) {}
         return placed.map { $0.map { candidates[$0].load.broker } }
     }
@@ -189,11 +195,24 @@ public struct PartitionAssigner: Sendable {
         return chosen
     }
 
+    /// Chooses the preferred leader of a partition whose replicas are all new.
+    private mutating func leadNew(_ chosen: inout [Int]) {
+        let brokers = chosen
+        let places = brokers.compactMap { directories?.next(on: $0) }
+        lead(&chosen, directoryLoads: places.map(\.load))
+        for (broker, place) in zip(brokers, places) where broker == chosen[0] {
+            directories?.addLeader(in: place.directory)
+        }
+    }
+
     /// Makes the broker with the fewest preferred leaders the partition's preferred leader.
-    private mutating func lead(_ chosen: inout [Int]) {
-        func rank(_ place: Int) -> (Int, Int, Int) {
+    ///
+    /// - Parameter directoryLoads: one for each replica, or none; the lowest wins among equals.
+    private mutating func lead(_ chosen: inout [Int], directoryLoads: [Int] = []) {
+        func rank(_ place: Int) -> (Int, Int, Int, Int) {
             let candidate = candidates[chosen[place]]
-            return (candidate.absence, candidate.leaders.0, candidate.leaders.1)
+            let load = directoryLoads.isEmpty ? 0 : directoryLoads[place]
+            return (candidate.absence, candidate.leaders.0, candidate.leaders.1, load)
         }
         let best = chosen.indices.min { rank($0) < rank($1) }
         guard let best else { return }

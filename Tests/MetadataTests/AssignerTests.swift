@@ -62,6 +62,31 @@ private func spread(_ counts: [Int]) -> Int { (counts.max() ?? 0) - (counts.min(
         #expect(spread(counts.leaders) <= 3, "\(counts.leaders)")
     }
 
+    @Test(arguments: [3, 4, 6] as [Int32], [1, 36])
+    func `what a broker leads is spread over its directories`(brokers: Int32, size: Int) throws {
+        var cluster = Cluster()
+        for id in 1...brokers {
+            var broker = registration(id)
+            broker.logReached = 5
+            broker.moreDirectories = [100, 200].map { (base: UInt64) in
+                DirectoryLog(directoryID: DirectoryID(uuid(base + UInt64(id))), reached: 7)
+            }
+            cluster.apply(.registerBroker(broker))
+        }
+        var leaders: [DirectoryID: Int] = [:]
+        for number in 1...(72 / size) {
+            var assigner = PartitionAssigner(cluster.metadata)
+            let assignments = try assigner.assign(partitions: size, replicationFactor: 3)
+            let topic = try cluster.createTopic("topic-\(number)", UInt64(number), assignments)
+            for info in topic.partitions { leaders[info.desired[0].directoryID, default: 0] += 1 }
+        }
+        for broker in cluster.metadata.brokers {
+            let led = broker.directories.map { leaders[$0, default: 0] }
+            #expect(led.count == 3 && spread(led) <= 2, "broker \(broker.id): \(led)")
+            #expect(led.reduce(0, +) == 72 / Int(brokers))
+        }
+    }
+
     @Test func `the loss of a broker moves its leaders to several others`() throws {
         let assignments = try PartitionAssigner.assign(
             partitions: 24,

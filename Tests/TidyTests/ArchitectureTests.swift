@@ -120,7 +120,9 @@ import Testing
     }
 
     /// Dictionaries of the replicated modules: looked up in, never walked through.
-    static let lookups: Set = ["namesByTopicID", "partitionsByGroup", "replicaCounts"]
+    static let lookups: Set = [
+        "leaderCounts", "namesByTopicID", "partitionsByGroup", "replicaCounts",
+    ]
 
     @Test func `replicas never depend on the order of a Dictionary or Set`() throws {
         let hashed = /\[[A-Z][A-Za-z.]*: [\[A-Z]|\bSet<|\bDictionary\b|\[:\]|\bSet\(/
