@@ -25,7 +25,8 @@ extension BrokerDaemon {
     func moveLeadersAway() async {
         guard let parts = recovered.parts else { return }
         let broker = parts.broker
-        let hasMoved = await parts.raft.moveLeadersAway(within: .seconds(3)) {
+        let leaders = await broker.knownLeaders
+        let hasMoved = await parts.raft.moveLeadersAway(within: .seconds(3), knowing: leaders) {
             await !broker.isElecting
         }
         guard hasMoved else { return }

@@ -1,4 +1,5 @@
 public import InterBroker
+public import Model
 public import NIOCore
 public import RaftHost
 public import RaftLog
@@ -53,14 +54,17 @@ public struct RaftParts: Sendable {
 
     /// Lets other replicas take over what is led here, and waits for them as long as this may take.
     ///
-    /// - Parameter isSettled: What else is waited for.
+    /// - Parameters:
+    ///   - leaders: Who leads the groups of the cluster, also those without a replica here.
+    ///   - isSettled: What else is waited for.
     /// - Returns: whether anything was led here that another replica could lead.
     @discardableResult
     public func moveLeadersAway(
         within limit: Duration,
+        knowing leaders: [RaftGroupID: NodeID] = [:],
         until isSettled: @escaping @Sendable () async -> Bool = { true }
     ) async -> Bool {
-        let moving = await sum { $0.transferLeaderships() }
+        let moving = await sum { $0.transferLeaderships(knowing: leaders) }
         guard moving > 0 else { return false }
         let end = ContinuousClock.now + limit
         var nextTry = ContinuousClock.now + Self.transferPause

@@ -301,11 +301,12 @@ extension RaftManager {
 
     /// Hands every leadership of this daemon to replicas that answer, spread over their daemons.
     ///
-    /// Returns how many groups have begun to move.
-    public func transferLeaderships() -> Int {
+    /// - Parameter leaders: who leads the groups of the cluster, also those without a replica here.
+    /// - Returns: how many groups have begun to move.
+    public func transferLeaderships(knowing leaders: [RaftGroupID: NodeID] = [:]) -> Int {
         eventLoop.preconditionInEventLoop()
         var moving = 0
-        var counts = leaderCounts()
+        var counts = leaderCounts(leaders)
         for replica in table.replicas {
             guard let successor = evenSuccessor(of: replica, &counts) else { continue }
             replica.transferLeadership(to: successor)

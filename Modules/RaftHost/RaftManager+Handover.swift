@@ -75,9 +75,15 @@ extension RaftManager {
     /// ``RaftHostOptions/sparesProducers`` is set.
     public var isStrained: Bool { pace.isStrained }
 
-    /// How many of the groups with a replica here each daemon leads.
-    func leaderCounts() -> [Int32: Int] {
+    /// How many of this shard's groups each daemon leads.
+    ///
+    /// Those with a replica here are not enough: a daemon that leads only others would seem idle.
+    /// - Parameter reported: leaders as others have named them; a replica here knows better.
+    func leaderCounts(_ reported: [RaftGroupID: NodeID]) -> [Int32: Int] {
         var counts: [Int32: Int] = [:]
+        for (group, leader) in reported where shard.owns(group) && table[group] == nil {
+            counts[leader.owner, default: 0] += 1
+        }
         for replica in table.replicas where replica.core.leader != .none {
             counts[replica.core.leader.owner, default: 0] += 1
         }
@@ -108,8 +114,8 @@ extension RaftManager {
         return successor
     }
 
-    /// Hands over what is led here in spite of ``transferLeaderships()``: the transfer has failed,
-    /// or the leadership was won later.
+    /// Hands over what is led here in spite of ``transferLeaderships(knowing:)``: the transfer has
+    /// failed, or the leadership was won later.
     ///
     /// Now the most advanced replica is asked, since the one before may have been too slow.
     /// - Returns: how many groups have begun to move; those that move already are left alone.

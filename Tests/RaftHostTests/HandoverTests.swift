@@ -59,6 +59,32 @@ import Testing
         #expect(others.map { other in groups.count { isLed($0, by: other) } } == [6, 6])
     }
 
+    @Test func `a daemon that stops also counts the leaders of groups that it lacks`() throws {
+        let cluster = HostCluster()
+        let groups = (0..<12).map { RaftGroupID(1001 + UInt64($0)) }
+        for group in groups { try cluster.startGroup(group) }
+        #expect(cluster.run { groups.allSatisfy { cluster.leaders($0).count == 1 } })
+        let one = cluster.hosts[0]
+        func isLed(_ group: RaftGroupID, by host: HostCluster.Host) -> Bool {
+            cluster.replica(host, group)?.leadership.isConfirmed == true
+        }
+        for group in groups {
+            let leader = try #require(cluster.leaders(group).first)
+            if leader !== one { leader.manager?.transferLeadership(of: group, to: one.node) }
+        }
+        #expect(cluster.run { groups.allSatisfy { isLed($0, by: one) } })
+        _ = cluster.run(ticks: 5) { false }
+        let others = cluster.hosts.filter { $0 !== one }
+        var reported: [RaftGroupID: NodeID] = [:]
+        for number in 0..<6 { reported[RaftGroupID(2001 + UInt64(number))] = others[0].node }
+        // What is reported of the groups here is out of date.
+        for group in groups { reported[group] = others[1].node }
+        #expect(one.manager?.transferLeaderships(knowing: reported) == 12)
+        let areLed = { groups.allSatisfy { group in others.contains { isLed(group, by: $0) } } }
+        #expect(cluster.run(until: areLed))
+        #expect(others.map { other in groups.count { isLed($0, by: other) } } == [3, 9])
+    }
+
     @Test func `a daemon that stops asks again after a transfer has failed`() throws {
         let (cluster, leader, others) = try started()
         let manager = try #require(leader.manager)

@@ -33,6 +33,15 @@ struct LeaderDirectory {
         return (own.leader, own.term)
     }
 
+    /// The leader of every partition that has a known one.
+    var all: [RaftGroupID: NodeID] {
+        var leaders: [RaftGroupID: NodeID] = [:]
+        for topic in metadata.cluster.topics {
+            for info in topic.partitions { leaders[info.group] = leader(of: info.group)?.node }
+        }
+        return leaders
+    }
+
     /// The leader that the controllers have named, or a newer one that `LeaderPoll` has found.
     private func reportedLeader(of group: RaftGroupID) -> (node: NodeID, term: Term)? {
         let reported = metadata.leader(of: group)

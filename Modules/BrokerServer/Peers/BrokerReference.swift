@@ -112,6 +112,11 @@ extension BrokerReference {
         get async { ((try? await all { $0.isNeededByOthers }) ?? []).contains(true) }
     }
 
+    /// The leader of every partition of the cluster, as far as it is known here.
+    public var knownLeaders: [RaftGroupID: NodeID] {
+        get async { (try? await run { $0.leaders.all }) ?? [:] }
+    }
+
     /// Whether the next leader of any partition here is about to be known.
     public var isElecting: Bool {
         get async { ((try? await all { $0.leaders.isElecting }) ?? []).contains(true) }
