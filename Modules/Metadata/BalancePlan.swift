@@ -224,9 +224,14 @@ extension ReplicaBalancer {
         return best?.partition
     }
 
-    /// The partition whose preferred leader can go from one broker to another.
+    /// The partition whose preferred leader goes from one broker to another: of the topic whose
+    /// leaders are spread worst.
     private func leadership(from: Int, to: Int, before: [Step]) -> Int? {
-        sites[from].led.filter { !places[$0].isFixed && places[$0].sites.contains(to) }.min()
+        func rank(_ partition: Int) -> (Int, Int) {
+            (topicLeaderCount(partition, on: to) - topicLeaderCount(partition, on: from), partition)
+        }
+        return sites[from].led.filter { !places[$0].isFixed && places[$0].sites.contains(to) }
+            .min { rank($0) < rank($1) }
     }
 
     private func plan() -> BalancePlan {

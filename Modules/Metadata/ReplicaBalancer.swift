@@ -98,6 +98,8 @@ public struct ReplicaBalancer: Sendable {
     /// How many replicas of a topic a broker has: by the topic's number times the brokers, plus the
     /// broker's.
     private var topicCounts: [Int] = []
+    /// The same for preferred leaders.
+    private var topicLeaders: [Int] = []
     /// The partitions that get other brokers, in the order of the plan.
     private(set) var moved: [Int] = []
     private let replicasMax: Int
@@ -135,8 +137,10 @@ public struct ReplicaBalancer: Sendable {
             )
         }
         topicCounts = Array(repeating: 0, count: topics.count * sites.count)
+        topicLeaders = topicCounts
         for place in places {
             for site in place.sites { topicCounts[place.topic * sites.count + site] += 1 }
+            topicLeaders[place.topic * sites.count + place.sites[0]] += 1
         }
     }
 
@@ -149,6 +153,11 @@ public struct ReplicaBalancer: Sendable {
 
     func topicCount(_ partition: Int, on site: Int) -> Int {
         topicCounts[places[partition].topic * sites.count + site]
+    }
+
+    /// How many partitions of the same topic have a broker as their preferred leader.
+    func topicLeaderCount(_ partition: Int, on site: Int) -> Int {
+        topicLeaders[places[partition].topic * sites.count + site]
     }
 
     func hasRoom(_ site: Int) -> Bool {
@@ -180,7 +189,8 @@ public struct ReplicaBalancer: Sendable {
 
     /// Moves a replica; the new one takes the place of the old one.
     ///
-    /// If that was the preferred leader, the broker that leads fewest becomes it.
+    /// If that was the preferred leader, the broker that leads fewest becomes it: fewest of the
+    /// topic, then of all.
     mutating func move(_ step: Step) {
         let (partition, from, to) = (step.partition, step.from, step.to)
         guard let position = places[partition].sites.firstIndex(of: from) else {
@@ -194,15 +204,25 @@ public struct ReplicaBalancer: Sendable {
         if !places[partition].isMoved { moved.append(partition) }
         places[partition].isMoved = true
         guard position == 0 else { return }
-        sites[from].led.removeAll { $0 == partition }
+        removeLeader(of: partition, from: from)
         let held = places[partition].sites
-        let leader = held.indices.min { leaderRank(held[$0]) < leaderRank(held[$1]) } ?? 0
+        let ranks = held.map { site -> (Int, Int, Int) in
+            let absence = sites[site].mayTake ? 0 : 1
+            return (absence, topicLeaderCount(partition, on: site), sites[site].led.count)
+        }
+        let leader = held.indices.min { ranks[$0] < ranks[$1] } ?? 0
         places[partition].sites.swapAt(0, leader)
-        sites[held[leader]].led.append(partition)
+        addLeader(of: partition, to: held[leader])
     }
 
-    private func leaderRank(_ site: Int) -> (Int, Int) {
-        (sites[site].mayTake ? 0 : 1, sites[site].led.count)
+    private mutating func removeLeader(of partition: Int, from site: Int) {
+        sites[site].led.removeAll { $0 == partition }
+        topicLeaders[places[partition].topic * sites.count + site] -= 1
+    }
+
+    private mutating func addLeader(of partition: Int, to site: Int) {
+        sites[site].led.append(partition)
+        topicLeaders[places[partition].topic * sites.count + site] += 1
     }
 
     /// Makes another replica the preferred leader.
@@ -211,8 +231,8 @@ public struct ReplicaBalancer: Sendable {
             preconditionFailure("a preferred leader without a replica")
         }
         places[step.partition].sites.swapAt(0, position)
-        sites[step.from].led.removeAll { $0 == step.partition }
-        sites[step.to].led.append(step.partition)
+        removeLeader(of: step.partition, from: step.from)
+        addLeader(of: step.partition, to: step.to)
     }
 
     /// The shortest chain of steps from a broker that has too many to one with at least two fewer.

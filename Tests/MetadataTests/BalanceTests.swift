@@ -198,6 +198,31 @@ private struct DrawnCluster {
         #expect((43...44).contains(leaders.count) && !leaders.contains(3))
     }
 
+    @Test(arguments: [3, 4] as [Int32])
+    func `a balance spreads the leaders of each topic`(count: Int32) {
+        // With three brokers, only leaders change. A fourth one is new, and gets copies too.
+        let orders: [[BrokerID]] = count == 3 ? [[1, 2, 3]] : [[1, 2, 3], [2, 1, 3], [3, 2, 1]]
+        let brokers = (1...count).map { ReplicaBalancer.Broker(id: BrokerID($0)) }
+        let partitions = (0..<48).map { (number: Int) in
+            ReplicaBalancer.Partition(
+                group: RaftGroupID(1001 + UInt64(number)),
+                topic: TopicID(uuid(UInt64(number / 12))),
+                brokers: orders[number % orders.count]
+            )
+        }
+        var balancer = ReplicaBalancer(brokers, partitions)
+        let plan = balancer.balance()
+        var leaders = partitions.map(\.brokers.first)
+        for change in plan.moves + plan.leaderChanges {
+            leaders[Int(change.group.rawValue - 1001)] = change.brokers?.first
+        }
+        for first in stride(from: 0, to: 48, by: 12) {
+            let ofTopic = leaders[first..<first + 12]
+            let led = brokers.map { broker in ofTopic.count { $0 == broker.id } }
+            #expect(led.allSatisfy { (2...5).contains($0) }, "\(led)")
+        }
+    }
+
     @Test func `what cannot leave a broker says why`() {
         var brokers = ["a", "a", "b"].enumerated().map { number, rack in
             ReplicaBalancer.Broker(id: BrokerID(Int32(number) + 1), rack: rack)
