@@ -21,6 +21,14 @@ import Testing
         }
     }
 
+    /// Tests of brokers with several shards count on that.
+    @Test(arguments: [2, 3], [1, 2])
+    func `the first partitions of a cluster are spread evenly`(shards: Int, share: Int) {
+        let first = RaftGroupID.firstPartition.rawValue
+        let loads = loads(first..<first + UInt64(shards * share), ShardMap(count: shards))
+        #expect(loads == Array(repeating: share, count: shards))
+    }
+
     @Test(arguments: 1...ShardMap.countMax)
     func `every number has a shard`(shards: Int) {
         let numbers = Array(0...UInt64(UInt16.max)) + [UInt64.max]

@@ -167,7 +167,7 @@ import Testing
         let first = try await broker.reference.run {
             NIOLoopBound(LinkAccess(link: link, eventLoop: $0.eventLoop), eventLoop: $0.eventLoop)
         }
-        let isAnswered = await broker.reference.wait(on: RaftGroupID(1)) {
+        let isAnswered = await broker.reference.wait(on: broker.anyGroup(ofShard: 1)) {
             (broker, done: @escaping @Sendable (Bool) -> Void) in
             let access = LinkAccess(link: link, eventLoop: broker.eventLoop, first: first)
             let client = Requester(.anonymous, address: "10.0.0.7")

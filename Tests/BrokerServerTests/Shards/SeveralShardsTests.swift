@@ -284,7 +284,7 @@ import Testing
         _ = try await clients[0].call(.produce, 9, produce(0..<1, "new"), ProduceResponse.self)
         // Both partitions are on one shard, on which one of the clients is.
         var request = fetch(0..<1, from: 5, wait: 600_000, bytesMin: 100_000)
-        var cold = fetch(3..<4).topics[0].partitions[0]
+        var cold = fetch(5..<6).topics[0].partitions[0]
         cold.partitionMaxBytes = 1
         request.topics[0].partitions.append(cold)
         for client in clients {
@@ -423,7 +423,7 @@ import Testing
         let owner = try await broker.reference.all { $0.shard.table.count }.firstIndex(of: 1)
         let mayGoOn = DispatchSemaphore(value: 0)
         _ = await broker.reference.wait(
-            on: RaftGroupID(UInt64(try #require(owner)))
+            on: broker.anyGroup(ofShard: try #require(owner))
         ) { (_, done: @escaping @Sendable (Bool) -> Void) in
             done(true)
             // Nothing else happens on this event loop.
@@ -436,7 +436,7 @@ import Testing
             var count = 0
             while count == 0 {
                 count = await broker.reference.wait(
-                    on: RaftGroupID(UInt64(shard))
+                    on: broker.anyGroup(ofShard: shard)
                 ) { (broker, done: @escaping @Sendable (Int) -> Void) in
                     broker.shard.produces.expire(at: .now() + .minutes(1))
                     done(broker.shard.produces.count)

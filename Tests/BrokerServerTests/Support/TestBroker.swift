@@ -270,13 +270,18 @@ final class TestBroker: Sendable {
         await waitForLeaders(of: name)
     }
 
+    /// A group that would belong to a shard; it need not exist.
+    func anyGroup(ofShard shard: Int) -> RaftGroupID {
+        var number: UInt64 = 0
+        while directory.shards.shard(of: RaftGroupID(number)) != shard { number += 1 }
+        return RaftGroupID(number)
+    }
+
     /// Returns once every partition of a topic has a leader that all event loops know.
     func waitForLeaders(of name: String) async {
         for shard in 0..<directory.shards.count {
-            // The group with this number would belong there.
-            let group = RaftGroupID(UInt64(shard))
             _ = await reference.wait(
-                on: group
+                on: anyGroup(ofShard: shard)
             ) { (broker, done: @escaping @Sendable (Bool) -> Void) in
                 broker.metadata.wait(
                     for: { broker.leaders.areKnown(of: name) },
