@@ -59,6 +59,16 @@ import Testing
         #expect(caches[shards[0]].bytes < 15_000)
     }
 
+    @Test(arguments: [1_000, 40_000])
+    func `event loops that are all busy keep no more than the whole`(dropped: Int) {
+        let shares = TailShares(bytesMax: 80_000, loops: 8)
+        for _ in 0..<20 {
+            let taken = (0..<8).map { shares.share(of: $0, dropped: dropped) }
+            #expect(taken.reduce(0, +) <= 80_000)
+        }
+        #expect((9_500...10_500).contains(shares.share(of: 7, dropped: 0)))
+    }
+
     @Test func `few logs are looked at for an entry, though all need what they have`() throws {
         var options = Harness.options
         options.tailCacheBytes = 3_000
