@@ -17,6 +17,10 @@ final class ConnectionWatch {
     /// Those that have more to do than belongs into one turn, or that came too late for a round.
     private var later = AddressQueue<KafkaConnection>()
     private var isRoundScheduled = false
+    /// ``ShardBacklog/roomCount`` when the last round began.
+    private var roomCount = 0
+    /// The round ends when the backlog has so many steps.
+    private var roundStepsMax = ShardBacklog.stepsMax
     /// How long each connection may go on before it has to wait there.
     private(set) var turns = DispatchTurns()
     /// The room that the connections share for requests under way.
@@ -55,7 +59,7 @@ final class ConnectionWatch {
     /// Counts a request that was dispatched, and says whether its connection's turn goes on.
     func goesOn(_ turn: inout DispatchTurns.Turn, after key: Int16?) -> Bool {
         let goesOn = turns.goesOn(&turn, after: key, at: nextTurn.eventLoop.now)
-        let isBacklogFull = backlog.isFull
+        let isBacklogFull = backlog.waitingSteps >= roundStepsMax
         if isBacklogFull { turns.endRound() }
         if turns.isRoundHalfOver { scheduleRound() }
         return goesOn && !isBacklogFull
@@ -76,9 +80,15 @@ final class ConnectionWatch {
     }
 
     private func advance() {
-        guard !backlog.isFull else {
+        // A busy shard looks seldom, and others have always used the room by then. So it is enough
+        // that there has been room since its last round: else its clients would never be served.
+        guard !backlog.isFull || backlog.roomCount != roomCount else {
             return nextTurn.run(after: nextTurn.eventLoop.now + Self.pause, advance)
         }
+        roomCount = backlog.roomCount
+        // Such a round goes on while the backlog does not grow.
+        let usual = ShardBacklog.stepsMax
+        roundStepsMax = min(max(usual, backlog.waitingSteps + 1), 2 * usual)
         turns.beginRound()
         for _ in 0..<later.count {
             guard turns.roundHasTime, let connection = later.popFirst() else { break }
@@ -87,6 +97,7 @@ final class ConnectionWatch {
         }
         // Requests that arrive next have a round of their own, and need not wait behind these.
         turns.beginRound()
+        roundStepsMax = usual
         isRoundScheduled = false
         if later.count > 0 { scheduleRound() }
     }

@@ -4,6 +4,7 @@ import Synchronization
 ///
 /// To send the parts of a request on takes much less time than to handle them, and a few bytes of
 /// a request can become a message. So while too many wait, no shard begins a new round of requests.
+/// Each time that there is room again, every shard may begin one, however late it looks.
 ///
 /// Only whole steps count, so that the event loops do not touch this for short requests.
 ///
@@ -16,13 +17,24 @@ final class ShardBacklog: Sendable {
     static let stepsMax = 2_048
 
     private let steps = Atomic(0)
+    private let timesWithRoom = Atomic(0)
+
+    /// How many steps wait.
+    var waitingSteps: Int { steps.load(ordering: .relaxed) }
+
+    /// How often it has got room again after it was full.
+    var roomCount: Int { timesWithRoom.load(ordering: .relaxed) }
 
     /// About how many messages wait.
-    var messageCount: Int { steps.load(ordering: .relaxed) * Self.stepCount }
+    var messageCount: Int { waitingSteps * Self.stepCount }
 
     /// Whether requests have to wait.
-    var isFull: Bool { steps.load(ordering: .relaxed) >= Self.stepsMax }
+    var isFull: Bool { waitingSteps >= Self.stepsMax }
 
     /// Counts steps that were sent; a negative number is for those that were handled or dropped.
-    func add(steps count: Int) { steps.wrappingAdd(count, ordering: .relaxed) }
+    func add(steps count: Int) {
+        let (before, after) = steps.wrappingAdd(count, ordering: .relaxed)
+        guard before >= Self.stepsMax, after < Self.stepsMax else { return }
+        timesWithRoom.wrappingAdd(1, ordering: .relaxed)
+    }
 }

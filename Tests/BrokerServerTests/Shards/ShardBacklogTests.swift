@@ -102,4 +102,32 @@ import Testing
         manual.settle()
         #expect(partition.highWatermark.rawValue == 3)
     }
+
+    @Test func `a shard gets its round although others have used the room before it looks`() throws
+    {
+        let manual = try ManualBroker()
+        defer { manual.close() }
+        manual.createTopic("t")
+        let partition = try #require(manual.broker.shard.table.partition("t", 0))
+        let channel = try manual.connect()
+        let backlog = manual.broker.shard.shared.limits.backlog
+        let request = ServingTests.produceRequest("t", 0, testBatch(["a"]), acks: 0)
+        var bytes = ByteBuffer()
+        for _ in 0..<3 { bytes.writeImmutableBuffer(TestClient.frame(.produce, 9, request)) }
+        func passTime() {
+            manual.loop.advanceTime(by: .milliseconds(10))
+            manual.settle()
+        }
+        backlog.add(steps: ShardBacklog.stepsMax)
+        for written in [0, 3] {
+            manual.receive(bytes, on: channel)
+            passTime()
+            #expect(Int(partition.highWatermark.rawValue) == written + 1)
+            backlog.add(steps: -1)
+            backlog.add(steps: 1)
+            passTime()
+            #expect(Int(partition.highWatermark.rawValue) == written + 3)
+        }
+        backlog.add(steps: -ShardBacklog.stepsMax)
+    }
 }
