@@ -7,8 +7,8 @@ import RaftLog
 
 /// The partitions that speak against stopping a broker.
 struct StopObstacle: Sendable {
-    /// The first few.
-    var names: [String] = []
+    /// The first few, in the order of their groups.
+    var first: [(group: RaftGroupID, name: String)] = []
     var count = 0
     /// The brokers that are offline, which is why this broker is needed.
     var away: Set<BrokerID> = []
@@ -23,7 +23,7 @@ struct StopObstacle: Sendable {
 
     /// Adds the partitions of another shard.
     mutating func add(_ other: StopObstacle) {
-        names = Array((names + other.names).prefix(Self.namesMax))
+        first = Array((first + other.first).sorted { $0.group < $1.group }.prefix(Self.namesMax))
         count += other.count
         away.formUnion(other.away)
         behind.formUnion(other.behind)
@@ -34,7 +34,7 @@ struct StopObstacle: Sendable {
     /// A sentence for an operator; nil if nothing speaks against it.
     var text: String? {
         guard count > 0 else { return nil }
-        let names = count > names.count ? names + ["..."] : names
+        let names = first.map(\.name) + (count > first.count ? ["..."] : [])
         var reasons: [String] = []
         let states = [(away, "is away"), (behind, "catches up"), (full, "has a full disk")]
         for (brokers, state) in states where !brokers.isEmpty {
@@ -119,8 +119,9 @@ extension HealthMonitor {
                     obstacle.full.insert(node.broker)
                 }
             }
-            if obstacle.names.count < StopObstacle.namesMax {
-                obstacle.names.append("\(partition.topic)-\(partition.id)")
+            if obstacle.first.count < StopObstacle.namesMax {
+                let name = "\(partition.topic)-\(partition.id)"
+                obstacle.first.append((partition.identity.group, name))
             }
         }
         return obstacle
