@@ -284,7 +284,7 @@ import Testing
         _ = try await clients[0].call(.produce, 9, produce(0..<1, "new"), ProduceResponse.self)
         // Both partitions are on one shard, on which one of the clients is.
         var request = fetch(0..<1, from: 5, wait: 600_000, bytesMin: 100_000)
-        var cold = fetch(5..<6).topics[0].partitions[0]
+        var cold = fetch(3..<4).topics[0].partitions[0]
         cold.partitionMaxBytes = 1
         request.topics[0].partitions.append(cold)
         for client in clients {
