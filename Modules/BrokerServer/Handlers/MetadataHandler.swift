@@ -311,7 +311,7 @@ enum MetadataHandler {
         let brokers = partition.brokers
         answer.replicaNodes = brokers.map(\.rawValue)
         let inSync =
-            broker.shard.table.partition(of: partition.group)?.inSyncNodesIfLeader
+            broker.shard.inSyncNodesForClient(of: partition.group)
             ?? broker.elsewhere[partition.group]?.inSync
             ?? broker.metadata.inSyncNodes(of: partition, leader: leader?.node)
         answer.isrNodes = brokers.filter { id in inSync.contains { $0.broker == id } }

@@ -111,6 +111,16 @@ extension Shard {
         }
     }
 
+    /// The replicas that keep up, for an answer to a client; nil unless this shard leads the group.
+    ///
+    /// The other shards are told as well. The client's next request may reach one of them, and
+    /// must not get an older answer there.
+    func inSyncNodesForClient(of group: RaftGroupID) -> [NodeID]? {
+        guard let nodes = table.partition(of: group)?.inSyncNodesIfLeader else { return nil }
+        if !others.areNone, nodes != announced[group]?.inSync { announce(group) }
+        return nodes
+    }
+
     /// Looks for changes that cause no event, such as a leader that has fallen silent.
     ///
     /// It is called ten times a second, and looks at each partition twice a second.
