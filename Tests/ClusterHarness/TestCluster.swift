@@ -272,6 +272,8 @@ package final class TestCluster {
             package let replicas: [Broker]
             /// Those among them that are up to date.
             package let isrs: [Broker]
+
+            fileprivate var isInSync: Bool { leader >= 0 && isrs.count == replicas.count }
         }
         /// A topic.
         package struct Topic: Decodable, Sendable {
@@ -304,15 +306,27 @@ package final class TestCluster {
     }
 
     /// The partitions of a topic, once each has a leader and all replicas are up to date.
+    ///
+    /// The leaders are asked, too: other brokers presume a replica in sync until they are told.
     package func partitionsInSync(_ topic: String) async throws -> [Metadata.Partition] {
         try await eventually("all replicas of \(topic) are up to date", every: .milliseconds(100)) {
-            let found = try await metadata(topic).topics.first { $0.topic == topic }?.partitions
-            guard let found, !found.isEmpty else { return nil }
-            let isComplete = found.allSatisfy {
-                $0.leader >= 0 && $0.isrs.count == $0.replicas.count
+            let found = try await partitions(topic, from: nil)
+            guard !found.isEmpty, found.allSatisfy(\.isInSync) else { return nil }
+            for (leader, led) in Dictionary(grouping: found, by: \.leader) {
+                let confirmed = try await partitions(topic, from: broker(leader))
+                    .filter { $0.leader == leader && $0.isInSync }
+                guard Set(confirmed.map(\.partition)).isSuperset(of: led.map(\.partition))
+                else { return nil }
             }
-            return isComplete ? found : nil
+            return found
         }
+    }
+
+    private func partitions(
+        _ topic: String,
+        from broker: ServerProcess?
+    ) async throws -> [Metadata.Partition] {
+        try await metadata(topic, from: broker).topics.first { $0.topic == topic }?.partitions ?? []
     }
 
     /// Runs one of the Python scripts that lie beside a test's source.

@@ -43,7 +43,8 @@ struct Scrub: ToolCommand {
 
     func perform() async throws {
         try await cluster.withLedClient("martlet-log", leadersOf: [topic]) { client in
-            let known = try await client.describe(topic: topic)
+            // Only a partition's leader knows which copies are in sync: others hear of it later.
+            let known = try await client.describeByLeaders(topics: [topic])[0]
             let brokers = try await client.describe(topics: [topic]).brokers
             var hosts = Set(known.partitions.flatMap(\.replicas)).sorted().map { id in
                 Host(id: id, address: brokers.first { $0.id == id }?.address)
@@ -113,9 +114,10 @@ struct Scrub: ToolCommand {
         return copies.allSatisfy { $0.isVerified && !$0.isDamaged && $0.isInSync }
     }
 
-    private static func state(of copy: ScrubbedCopy, isInSync: Bool) -> String {
+    private static func state(of copy: ScrubbedCopy, on broker: Int32, inSync: [Int32]) -> String {
         if copy.isDamaged { return "DAMAGED" }
-        return isInSync ? "whole" : "undamaged, but was behind"
+        if inSync.isEmpty { return "undamaged, but may be behind: no leader answers" }
+        return inSync.contains(broker) ? "whole" : "undamaged, but was behind"
     }
 
     /// Prints what became of each copy; false if not all of them are whole.
@@ -130,9 +132,8 @@ struct Scrub: ToolCommand {
                 let copy = host.copies.first { $0.partition == partition.id }
                 if let copy, !copy.isUnderWay {
                     row += [Words.bytes(Int(copy.bytesRead)), "\(copy.findingCount)"]
-                    let isInSync = partition.inSync.contains(host.id)
-                    row.append(Self.state(of: copy, isInSync: isInSync))
-                    if copy.isDamaged || !isInSync { isWhole = false }
+                    row.append(Self.state(of: copy, on: host.id, inSync: partition.inSync))
+                    if copy.isDamaged || !partition.inSync.contains(host.id) { isWhole = false }
                 } else {
                     row += ["-", "-", "not verified"]
                     isWhole = false
@@ -156,7 +157,7 @@ private struct CopyJSON: Encodable {
     var broker: Int32
     var isVerified: Bool
     var isDamaged: Bool
-    /// Whether it was up to date when the scrub began.
+    /// Whether its leader called it up to date when the scrub began.
     var isInSync: Bool
     /// How much was read; left out for one that was not verified.
     var bytes: Int64?

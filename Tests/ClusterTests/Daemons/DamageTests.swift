@@ -264,6 +264,20 @@ extension ClusterTests {
             }
         }
 
+        @Test func `only a leader can tell a scrub that a copy is in sync`() async throws {
+            try await TestCluster.run("unled") { cluster in
+                try await cluster.fill("u", Self.count, copies: 3)
+                let left = try await cluster.partitionsInSync("u")[0].leader % 3 + 1
+                for broker in cluster.brokers where broker.number != left { broker.send(SIGKILL) }
+                try await eventually("the cluster misses two brokers") {
+                    try await cluster.metadata(from: cluster.broker(left)).brokers.count == 1
+                }
+                let scrubbed = try await cluster.scrub("u")
+                #expect(scrubbed.exit == .status(1), "\(scrubbed.report)")
+                #expect(scrubbed.output.contains("may be behind"), "\(scrubbed.report)")
+            }
+        }
+
         @Test func `a copy that stays alone after a move is repaired first`() async throws {
             try await TestCluster.run("alone") { cluster in
                 try await cluster.fill("a", Self.count, copies: 3)
@@ -271,7 +285,7 @@ extension ClusterTests {
                 let victim = leader % 3 + 1
                 try await cluster.spoil("a-record-125", on: victim)
                 try await cluster.succeed("cluster", "reassign a/0 --to \(victim) --yes")
-                // The scrub believes any broker, and they hear of the end one after the other.
+                // The brokers hear of the end one after the other.
                 for broker in cluster.brokers {
                     try await eventually("broker \(broker.number) knows the only copy") {
                         let heard = try await cluster.metadata("a", from: broker)
