@@ -23,22 +23,9 @@ public struct ShardMap: Equatable, Sendable {
     /// The shard of a group, counted from 0.
     ///
     /// With three brokers and three shards, all that a broker leads of a topic is on one shard.
-    /// ``RaftGroupID/thread(of:)`` would spread it, but then each request needs more shards.
+    /// A hash would spread it, but then each request needs more shards.
     public func shard(of group: RaftGroupID) -> Int {
         // The usual case needs no division.
         count == 1 ? 0 : Int(group.rawValue % UInt64(count))
-    }
-}
-
-extension RaftGroupID {
-    /// Which of so many threads reads for this group, counted from 0.
-    ///
-    /// The remainder of the number would not do. Brokers take turns in leading partitions, so each
-    /// of four brokers leads every fourth group: with two threads, one would get all of these.
-    ///
-    /// - Source: Knuth's multiplicative hashing. The factor, 0.4592 of 2^16, was found by trying
-    ///   which one spreads best for up to 12 brokers.
-    public func thread(of count: Int) -> Int {
-        (Int(UInt16(truncatingIfNeeded: rawValue) &* 30_095) * count) >> 16
     }
 }

@@ -151,3 +151,16 @@ final class SequentialReads: Sendable {
         if let next { next.file.readAhead(next.count, at: next.position) }
     }
 }
+
+extension RaftGroupID {
+    /// Which of so many threads reads for this group, counted from 0.
+    ///
+    /// The remainder of the number would not do. Brokers take turns in leading partitions, so each
+    /// of four brokers leads every fourth group: with two threads, one would get all of these.
+    ///
+    /// - Source: Knuth's multiplicative hashing. The factor, 0.4592 of 2^16, was found by trying
+    ///   which one spreads best for up to 12 brokers.
+    func thread(of count: Int) -> Int {
+        (Int(UInt16(truncatingIfNeeded: rawValue) &* 30_095) * count) >> 16
+    }
+}

@@ -1,7 +1,9 @@
 import Model
 import Testing
 
-@Suite struct ShardMapTests {
+@testable import RaftLog
+
+@Suite struct ReaderChoiceTests {
     /// How many of the groups each of so many threads reads for.
     private func loads(_ groups: some Sequence<UInt64>, threads: Int) -> [Int] {
         var loads = Array(repeating: 0, count: threads)
