@@ -208,6 +208,12 @@ extension ClusterTests {
         {
             try await TestCluster.run("repair") { cluster in
                 try await cluster.fill("r", Self.count, copies: 3)
+                // Only two of the copies are sure to have the records so far.
+                for broker in cluster.brokers {
+                    try await eventually("broker \(broker.number) has the last record") {
+                        LogDamage.isInSegment("r-record-149", in: broker.dataDirectory)
+                    }
+                }
                 for broker in cluster.brokers { #expect(try await broker.stop() == .status(0)) }
                 for (number, record) in [(1, 105), (1, 130), (2, 111), (2, 131)] {
                     let directory = cluster.broker(number).dataDirectory
