@@ -102,8 +102,10 @@ extension ClusterTests {
                 _ = try await cluster.partitionsInSync("table")
                 for broker in cluster.brokers {
                     // Only the segment that grows is whole.
-                    try await eventually("\(broker.dataDirectory) has cleaned its log") {
-                        try await Self.dump(broker).count < Self.keys * Self.rounds / 2
+                    // A copy that is in sync may still lack the last rounds.
+                    try await eventually("\(broker.dataDirectory) is up to date and cleaned") {
+                        let found = try await Self.dump(broker)
+                        return found.count < Self.keys * Self.rounds / 2 && found.table == table
                     }
                 }
                 #expect(try await read(cluster) == table)
