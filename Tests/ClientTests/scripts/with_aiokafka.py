@@ -114,19 +114,27 @@ async def metadata(bootstrap, topic):
 
 async def produce(bootstrap, topic, codec):
     await create(bootstrap, topic)
+    client = await consumer(bootstrap)
+    place = TopicPartition(topic, 0)
+
+    async def are_stored():
+        return (await client.end_offsets([place]))[place] == 100
+
     sent = []
     compression = None if codec == "none" else codec
     for acks in (0, 1, "all"):
         items = records(100, f"{codec}-{acks}")
         offsets = await send(bootstrap, topic, items, acks=acks, compression_type=compression)
-        if acks != 0:
+        if acks == 0:
+            # Nothing says that they are stored, and the next producer could overtake them.
+            await until(are_stored, "100 records are stored")
+        else:
             equal(offsets, list(range(len(sent), len(sent) + 100)), f"offsets with acks={acks}")
         sent += items
     items = records(100, f"{codec}-idempotent")
     await send(bootstrap, topic, items, enable_idempotence=True, compression_type=compression)
     sent += items
-    client = await consumer(bootstrap)
-    client.assign([TopicPartition(topic, 0)])
+    client.assign([place])
     await client.seek_to_beginning()
     got = await read(client, len(sent))
     equal(pairs(got), sent, "what was read")

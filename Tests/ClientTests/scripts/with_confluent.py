@@ -118,17 +118,24 @@ def metadata(bootstrap, topic):
 
 def produce(bootstrap, topic, codec):
     create(bootstrap, topic)
+    client = consumer(bootstrap)
+    place = TopicPartition(topic, 0)
     sent = []
     for acks in ("0", "1", "all"):
         items = records(100, f"{codec}-{acks}")
         offsets = send(bootstrap, topic, items, **{"acks": acks, "compression.type": codec})
-        if acks != "0":
+        if acks == "0":
+            # Nothing says that they are stored, and the next producer could overtake them.
+            until(
+                lambda: client.get_watermark_offsets(place, timeout=PATIENCE) == (0, 100),
+                "100 records are stored",
+            )
+        else:
             equal(offsets, list(range(len(sent), len(sent) + 100)), f"offsets with acks={acks}")
         sent += items
     items = records(100, f"{codec}-idempotent")
     send(bootstrap, topic, items, **{"enable.idempotence": True, "compression.type": codec})
     sent += items
-    client = consumer(bootstrap)
     client.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
     got = read(client, len(sent))
     equal(pairs(got), sent, "what was read")

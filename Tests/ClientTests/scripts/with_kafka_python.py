@@ -89,20 +89,24 @@ def metadata(bootstrap, topic):
 
 def produce(bootstrap, topic, codec):
     create(bootstrap, topic)
+    client = consumer(bootstrap)
+    place = TopicPartition(topic, 0)
     sent = []
     compression = None if codec == "none" else codec
     for acks in (0, 1, "all"):
         items = records(100, f"{codec}-{acks}")
         settings = {"acks": acks, "enable_idempotence": False}
         offsets = send(bootstrap, topic, items, compression_type=compression, **settings)
-        if acks != 0:
+        if acks == 0:
+            # Nothing says that they are stored, and the next producer could overtake them.
+            until(lambda: client.end_offsets([place])[place] == 100, "100 records are stored")
+        else:
             equal(offsets, list(range(len(sent), len(sent) + 100)), f"offsets with acks={acks}")
         sent += items
     items = records(100, f"{codec}-idempotent")
     send(bootstrap, topic, items, compression_type=compression, enable_idempotence=True)
     sent += items
-    client = consumer(bootstrap)
-    client.assign([TopicPartition(topic, 0)])
+    client.assign([place])
     client.seek_to_beginning()
     got = read(client, len(sent))
     equal(pairs(got), sent, "what was read")
