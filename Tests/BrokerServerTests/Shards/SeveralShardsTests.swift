@@ -185,11 +185,7 @@ import Testing
     @Test func `a produce without acks may take longer than its timeout`() async throws {
         let broker = try await start(shards: 2)
         try await broker.createTopic("t", partitions: 2)
-        let client = try await broker.client()
-        while await !broker.reference.hasClients { await Task.yield() }
-        let place = try await broker.reference.all { $0.hasClients }.firstIndex(of: true)
-        let brokers = try await broker.reference.run { $0.others.brokers }
-        let (own, other) = (brokers[place ?? 0], brokers[1 - (place ?? 0)])
+        let (client, own, other) = try await broker.clientOfTwoShards()
         let pause = Pause()
         other.eventLoop.execute { while !pause.isOver.load(ordering: .acquiring) { sched_yield() } }
         var request = produce(0..<2)

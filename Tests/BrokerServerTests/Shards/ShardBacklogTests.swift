@@ -37,11 +37,7 @@ import Testing
     ) async throws -> Int {
         let broker = try await TestBroker.start(shards: 2) { $0.limits.memoryMax = 1 << 30 }
         try await broker.createTopic("t", partitions: 2)
-        let client = try await broker.client()
-        while await !broker.reference.hasClients { await Task.yield() }
-        let place = try await broker.reference.all { $0.hasClients }.firstIndex(of: true)
-        let brokers = try await broker.reference.run { $0.others.brokers }
-        let (own, other) = (brokers[place ?? 0], brokers[1 - (place ?? 0)])
+        let (client, own, other) = try await broker.clientOfTwoShards()
         let frame = Self.wideProduce()
         var bytes = ByteBuffer()
         for _ in 0..<count { bytes.writeImmutableBuffer(frame) }
@@ -80,54 +76,61 @@ import Testing
     }
 
     @Test func `no new round of requests begins while the backlog is full`() throws {
-        let manual = try ManualBroker()
-        defer { manual.close() }
-        manual.createTopic("t")
-        let partition = try #require(manual.broker.shard.table.partition("t", 0))
-        let channel = try manual.connect()
-        let backlog = manual.broker.shard.shared.limits.backlog
-        backlog.add(steps: ShardBacklog.stepsMax)
-        let request = ServingTests.produceRequest("t", 0, testBatch(["a"]), acks: 0)
-        var bytes = ByteBuffer()
-        for _ in 0..<3 { bytes.writeImmutableBuffer(TestClient.frame(.produce, 9, request)) }
-        manual.receive(bytes, on: channel)
-        manual.loop.advanceTime(by: .milliseconds(10))
-        manual.settle()
-        #expect(partition.highWatermark.rawValue == 1)
-        manual.broker.shard.tick(1, isLed: true)
-        #expect(manual.broker.metrics.shardBacklog.value == 65_536)
+        let full = try FullBacklog()
+        defer { full.manual.close() }
+        full.receiveThreeProduces()
+        #expect(full.writtenAfterPause() == 1)
+        full.manual.broker.shard.tick(1, isLed: true)
+        #expect(full.manual.broker.metrics.shardBacklog.value == 65_536)
 
-        backlog.add(steps: -ShardBacklog.stepsMax)
-        manual.loop.advanceTime(by: .milliseconds(10))
-        manual.settle()
-        #expect(partition.highWatermark.rawValue == 3)
+        full.backlog.add(steps: -ShardBacklog.stepsMax)
+        #expect(full.writtenAfterPause() == 3)
     }
 
     @Test func `a shard gets its round although others have used the room before it looks`() throws
     {
+        let full = try FullBacklog()
+        defer { full.manual.close() }
+        for written in [0, 3] {
+            full.receiveThreeProduces()
+            #expect(full.writtenAfterPause() == written + 1)
+            full.backlog.add(steps: -1)
+            full.backlog.add(steps: 1)
+            #expect(full.writtenAfterPause() == written + 3)
+        }
+        full.backlog.add(steps: -ShardBacklog.stepsMax)
+    }
+}
+
+/// A broker with one partition and one client, whose backlog is full at first.
+private struct FullBacklog {
+    let manual: ManualBroker
+    private let partition: Partition
+    private let channel: EmbeddedChannel
+
+    init() throws {
         let manual = try ManualBroker()
-        defer { manual.close() }
         manual.createTopic("t")
-        let partition = try #require(manual.broker.shard.table.partition("t", 0))
-        let channel = try manual.connect()
-        let backlog = manual.broker.shard.shared.limits.backlog
+        self.manual = manual
+        partition = try #require(manual.broker.shard.table.partition("t", 0))
+        channel = try manual.connect()
+        backlog.add(steps: ShardBacklog.stepsMax)
+    }
+
+    var backlog: ShardBacklog { manual.broker.shard.shared.limits.backlog }
+
+    /// Three produces of one record each arrive in one read.
+    func receiveThreeProduces() {
         let request = ServingTests.produceRequest("t", 0, testBatch(["a"]), acks: 0)
         var bytes = ByteBuffer()
         for _ in 0..<3 { bytes.writeImmutableBuffer(TestClient.frame(.produce, 9, request)) }
-        func passTime() {
-            manual.loop.advanceTime(by: .milliseconds(10))
-            manual.settle()
-        }
-        backlog.add(steps: ShardBacklog.stepsMax)
-        for written in [0, 3] {
-            manual.receive(bytes, on: channel)
-            passTime()
-            #expect(Int(partition.highWatermark.rawValue) == written + 1)
-            backlog.add(steps: -1)
-            backlog.add(steps: 1)
-            passTime()
-            #expect(Int(partition.highWatermark.rawValue) == written + 3)
-        }
-        backlog.add(steps: -ShardBacklog.stepsMax)
+        manual.receive(bytes, on: channel)
+    }
+
+    /// Lets enough time pass for another round, and counts all records in the partition.
+    func writtenAfterPause() -> Int {
+        manual.loop.advanceTime(by: .milliseconds(10))
+        manual.settle()
+        return Int(partition.highWatermark.rawValue)
     }
 }

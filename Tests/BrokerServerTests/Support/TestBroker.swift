@@ -257,6 +257,18 @@ final class TestBroker: Sendable {
 
     func client() async throws -> TestClient { try await TestClient.connect(port: port) }
 
+    /// Connects the first client to a broker of two shards; `own` is the shard that serves it.
+    func clientOfTwoShards() async throws
+        -> (client: TestClient, own: NIOLoopBound<Broker>, other: NIOLoopBound<Broker>)
+    {
+        let connected = try await client()
+        // A connection is there for its client before the broker has it.
+        while await !reference.hasClients { await Task.yield() }
+        let place = try await reference.all { $0.hasClients }.firstIndex(of: true) ?? 0
+        let shards = try await reference.run { $0.others.brokers }
+        return (connected, shards[place], shards[1 - place])
+    }
+
     /// Creates a topic of one replica and waits until its partitions have leaders.
     func createTopic(_ name: String, partitions: Int32 = 1, configs: [String: String] = [:])
         async throws
