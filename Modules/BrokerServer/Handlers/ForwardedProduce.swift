@@ -125,9 +125,6 @@ extension ProduceTable.Request {
 }
 
 extension ProduceTable {
-    /// Up to this size the memory of a request's partitions is not worth counting.
-    private static let uncountedMax = 4 << 10
-
     /// The memory that one partition of a request takes until it has ended.
     ///
     /// With several shards most batches are sent on, and take two more places in the table there.
@@ -136,11 +133,13 @@ extension ProduceTable {
         return shard.others.areNone ? part : 2 * part + request
     }
 
-    /// Counts the memory of a request's partitions as its client's, if there are many: one without
-    /// records takes a few bytes in the request, and far more in this table.
+    /// Counts the memory of a request's partitions as its client's: one without records takes a
+    /// few bytes in the request, and far more in this table.
+    ///
+    /// A single partition is part of ``KafkaRequest/objectBytes``.
     func countParts(of number: Int) {
+        guard requests[number].partCount > 1, let request = requests[number].request else { return }
         let bytes = requests[number].partCount * bytesPerPart
-        guard bytes > Self.uncountedMax, let request = requests[number].request else { return }
         requests[number].countedPartBytes = bytes
         request.connection.reserve(bytes)
     }

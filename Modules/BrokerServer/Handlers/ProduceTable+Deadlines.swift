@@ -25,6 +25,7 @@ extension ProduceTable {
             answer(number)
             guard rest > .zero, let request = requests[number].request else { continue }
             requests[number].isOverdue = true
+            requests[number].bytes += KafkaRequest.objectBytes
             request.connection.reserve(requests[number].bytes)
             timeouts.add(number, after: rest, at: now)
         }

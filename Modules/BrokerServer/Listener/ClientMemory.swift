@@ -111,6 +111,12 @@ final class ClientMemory {
         max(rest(for: connection), Self.smallMax)
     }
 
+    /// What the requests of a closed connection may hold before its leftovers wait.
+    ///
+    /// Leftovers may take more than all shares, and only their dispatch frees that. So they get a
+    /// part of what is left of the whole budget; a small part, since they are dropped at its end.
+    var leftoverShareMax: Int { (budget - held) / 4 }
+
     /// Whether a connection may take more.
     func mayTake(_ connection: KafkaConnection) -> Bool {
         connection.heldBytes < shareMax(of: connection) || connection === favored

@@ -8,20 +8,23 @@ extension KafkaConnection {
     /// connection forgotten.
     ///
     /// A client counts these produces as delivered once it has sent them. It repeats other
-    /// requests. Quotas count them but do not hold them back: they are in memory already. The
-    /// remaining ones are dropped after one that fails or has to be divided, and when the memory
-    /// of all clients is used up; a line in the log says so.
+    /// requests. Quotas count them but do not hold them back: they are in memory already. They
+    /// wait only while earlier ones fill the connection's share of the memory. The remaining ones
+    /// are dropped after one that fails or has to be divided, and when the memory of all clients
+    /// is used up; a line in the log says so.
     func dispatchLeftovers() {
         var turn = broker.watch.beginTurn(of: self)
         // If nothing can be dispatched, frames are read only for the log, and for one turn.
         let isHindered = obstacle != nil
         var goesOn = isHindered || broker.watch.turns.roundHasTime
         while let frame = next.take() ?? (try? splitter.next()) {
-            guard goesOn else {
+            let lacksRoom = !isHindered && requestsFillShare
+            guard goesOn, !lacksRoom else {
                 if isHindered { break }
                 next = frame
                 countMemory()
-                return broker.watch.advanceLater(self)
+                if !lacksRoom { broker.watch.advanceLater(self) }
+                return
             }
             if Self.wantsNoAnswer(frame) { dispatch(leftover: frame) }
             goesOn = broker.watch.goesOn(&turn, after: nil) && broker.watch.turns.roundHasTime
@@ -32,8 +35,14 @@ extension KafkaConnection {
         countMemory()
     }
 
+    /// Lets leftovers go on that may have waited for earlier requests.
+    func resumeLeftovers() {
+        if next != nil { broker.watch.advanceLater(self) }
+    }
+
     /// Logs that a produce with `acks=0` has failed when there is no connection left to close.
     func noteAfterClose(_ reason: KafkaCloseReason) {
+        resumeLeftovers()
         if case .unacknowledgedError = reason { dropLeftovers(because: reason.description) }
     }
 

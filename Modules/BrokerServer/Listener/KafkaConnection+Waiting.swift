@@ -3,6 +3,28 @@ import NIOCore
 
 // Requests that have arrived, and wait for earlier ones, for memory or for their turn.
 extension KafkaConnection {
+    /// Whether the unanswered requests and the unread answers leave room for another request.
+    var mayDispatch: Bool {
+        let answerBytes = readyBytes + unsentBytes
+        return blockingSlot == nil && !quota.isMuted && requestBytes <= limits.inFlightBytesMax
+            && order.count < limits.requestsInFlightMax && wideTurn != .awaited
+            && (answerBytes == 0
+                || answerBytes <= min(limits.answerBytesMax, broker.memory.shareMax(of: self)))
+            && !requestsFillShare
+    }
+
+    /// Whether the requests under way take more than this connection's share of the memory.
+    ///
+    /// A short request takes far more once it is dispatched, so it is not enough to stop reading.
+    /// This is true only while a request is unanswered: its end lets the connection go on.
+    var requestsFillShare: Bool {
+        let bytes = requestBytes + reservedBytes + pipelinedBytes
+        guard requestBytes > 0, bytes > ClientMemory.smallMax else { return false }
+        if isClosed { return bytes > broker.memory.leftoverShareMax }
+        // The favored connection has to go on, or it would be closed for its silence.
+        return bytes > broker.memory.shareMax(of: self) && !broker.memory.isFavored(self)
+    }
+
     /// Whether a frame may be dispatched now.
     ///
     /// The length of an answer is not known before, and a few bytes can ask for gigabytes. So

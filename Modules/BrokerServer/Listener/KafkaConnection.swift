@@ -46,10 +46,10 @@ final class KafkaConnection: ChannelDuplexHandler {
     ///
     /// The cycle ends when the broker forgets the closed connection.
     let broker: Broker
-    private let limits: ListenerLimits
+    let limits: ListenerLimits
     private var context: ChannelHandlerContext?
     var splitter: KafkaFrameSplitter
-    private var order = ResponseOrder()
+    private(set) var order = ResponseOrder()
     /// The client id of the last request: most clients never change it.
     private var lastClientID = ""
     /// A whole frame that cannot be dispatched yet.
@@ -80,13 +80,19 @@ final class KafkaConnection: ChannelDuplexHandler {
     // MARK: Memory, in bytes
 
     /// Of requests that are not answered.
-    private var requestBytes = 0
+    private(set) var requestBytes = 0
+    /// How many these are.
+    private var unansweredCount = 0
     /// Of answers that wait for those before them.
-    private var readyBytes = 0
+    private(set) var readyBytes = 0
     /// Of answers that the socket has not taken.
-    private var unsentBytes = 0
+    private(set) var unsentBytes = 0
     /// Of what is being read from disk for answers.
-    private var reservedBytes = 0
+    private(set) var reservedBytes = 0
+    /// Of the objects of all requests but the first, until their answers leave or are not wanted.
+    var pipelinedBytes: Int {
+        max((context == nil ? unansweredCount : order.count) - 1, 0) * KafkaRequest.objectBytes
+    }
     /// All of it, as `ClientMemory` has counted it.
     private(set) var heldBytes = 0
     /// Whether it stands in the queue of `ClientMemory`.
@@ -173,15 +179,6 @@ extension KafkaConnection {
         note(error)
         isClosing = true
         context.close(promise: nil)
-    }
-
-    /// Whether the unanswered requests and the unread answers leave room for another request.
-    private var mayDispatch: Bool {
-        let answerBytes = readyBytes + unsentBytes
-        return blockingSlot == nil && !quota.isMuted && requestBytes <= limits.inFlightBytesMax
-            && order.count < limits.requestsInFlightMax && wideTurn != .awaited
-            && (answerBytes == 0
-                || answerBytes <= min(limits.answerBytesMax, broker.memory.shareMax(of: self)))
     }
 
     /// Dispatches what has arrived, sends what is ready and reads on, as far as the limits allow.
@@ -289,6 +286,7 @@ extension KafkaConnection {
                 arrival: lastActivity
             )
             requestBytes += request.memory
+            unansweredCount += 1
             broker.memory.finished(self)
             if entry.hasLongAnswers { awaitsLongAnswer = true }
             searches.note(api)
@@ -327,6 +325,7 @@ extension KafkaConnection {
         _ result: BrokerMetrics.RequestResult
     ) {
         requestBytes -= request.memory
+        unansweredCount -= 1
         if KafkaRequests.hasLongAnswers(request.api.rawValue) { awaitsLongAnswer = false }
         depth.end(request.api)
         changes.end(request.api, slot: request.slot)
@@ -334,6 +333,7 @@ extension KafkaConnection {
         guard !isClosed else {
             if let answer { drop(answer) }
             chargeClosed(request)
+            resumeLeftovers()
             return countMemory()
         }
         let answer = broker.quotas.areNone ? answer : charge(request, answer)
@@ -451,7 +451,7 @@ extension KafkaConnection {
     func countMemory() {
         let now =
             splitter.heldBytes + (next?.readableBytes ?? 0) + requestBytes + readyBytes
-            + unsentBytes + reservedBytes
+            + unsentBytes + reservedBytes + pipelinedBytes
         guard now != heldBytes else { return }
         let change = now - heldBytes
         heldBytes = now

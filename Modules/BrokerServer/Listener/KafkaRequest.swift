@@ -7,6 +7,10 @@ import NIOCore
 /// - Thread: the event loop of the connection.
 /// - Invariant: exactly one of `answer`, `answerNothing` and `close` is called, once.
 struct KafkaRequest {
+    /// What even the shortest request takes for its places in tables and queues, for its entry in a
+    /// log and for the buffer of its answer, in bytes; an estimate.
+    static let objectBytes = 1 << 10
+
     let api: ApiKey
     let version: Int16
     let correlationID: Int32

@@ -1,0 +1,85 @@
+import KafkaProtocol
+import Model
+import NIOCore
+import NIOEmbedded
+import Testing
+
+@testable import BrokerServer
+
+/// Many short requests on one connection, which take far more memory than their bytes.
+@Suite(.timeLimit(.minutes(2))) struct ShortRequestMemoryTests {
+    private static let count = 1_500
+    /// The limit for all clients; it has room for the bytes of all requests, not for their objects.
+    private static let memoryMax = 1 << 20
+
+    private static func start() throws -> ManualBroker {
+        let manual = try ManualBroker(options: { $0.limits.memoryMax = memoryMax })
+        manual.createTopic("t")
+        return manual
+    }
+
+    private static func produces(acks: Int16) -> ByteBuffer {
+        let request = ServingTests.produceRequest("t", 0, testBatch(["a"]), acks: acks)
+        var bytes = ByteBuffer()
+        for _ in 0..<count { bytes.writeImmutableBuffer(TestClient.frame(.produce, 9, request)) }
+        return bytes
+    }
+
+    /// Gives connections their turns; the disk does nothing meanwhile.
+    private static func passTurns(_ manual: ManualBroker) {
+        for _ in 0..<10 { manual.loop.advanceTime(by: .milliseconds(1)) }
+    }
+
+    /// Lets turns and the disk go on until all records are in the log; returns how many are.
+    private static func finish(_ manual: ManualBroker) throws -> Int {
+        let partition = try #require(manual.broker.shard.table.partition("t", 0))
+        for _ in 0..<count where partition.highWatermark.rawValue < count {
+            passTurns(manual)
+            manual.settle()
+        }
+        passTurns(manual)
+        return Int(partition.highWatermark.rawValue)
+    }
+
+    @Test(arguments: [1, -1] as [Int16])
+    func `produces that are read already wait while the disk is behind`(acks: Int16) throws {
+        let manual = try Self.start()
+        defer { manual.close() }
+        manual.receive(Self.produces(acks: acks), on: try manual.connect())
+        Self.passTurns(manual)
+        let begun = manual.broker.shard.produces.count
+        #expect(begun > 1 && begun * KafkaRequest.objectBytes < Self.memoryMax / 2)
+        #expect(manual.broker.memory.held > begun * KafkaRequest.objectBytes)
+        #expect(try Self.finish(manual) == Self.count)
+        #expect(manual.broker.memory.held == 0)
+    }
+
+    @Test func `short answers behind a fetch that waits count more than their bytes`() throws {
+        let manual = try Self.start()
+        defer { manual.close() }
+        let client = try manual.connect()
+        let connection = try client.pipeline.syncOperations.handler(type: KafkaConnection.self)
+        var bytes = TestClient.frame(.fetch, 11, ServingTests.fetchRequest("t", 0, wait: 60_000))
+        // These are refused at once.
+        let refused = ServingTests.produceRequest("t", 0, nil)
+        for _ in 0..<Self.count {
+            bytes.writeImmutableBuffer(TestClient.frame(.produce, 9, refused))
+        }
+        manual.receive(bytes, on: client)
+        Self.passTurns(manual)
+        let begun = connection.order.count
+        #expect(begun > 1 && begun * KafkaRequest.objectBytes < Self.memoryMax / 2)
+
+        manual.broker.clients.endWaits()
+        for _ in 0..<10 {
+            manual.settle()
+            Self.passTurns(manual)
+        }
+        var splitter = KafkaFrameSplitter()
+        splitter.append(try manual.answers(on: client))
+        var answers = 0
+        while try splitter.next() != nil { answers += 1 }
+        #expect(answers == Self.count + 1)
+        #expect(manual.broker.memory.held == 0)
+    }
+}
