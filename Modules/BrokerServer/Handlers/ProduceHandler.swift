@@ -111,9 +111,7 @@ private struct PartitionProduce {
     let acknowledgement: Acknowledgement
 
     /// Whether the producer would send a refused batch again; with `acks=0` it would be lost.
-    private var hearsRefusals: Bool {
-        if case .appended = acknowledgement { false } else { true }
-    }
+    private var hearsRefusals: Bool { produces.requests[produces.parts[part].request].acks != 0 }
 
     /// Finds the partition and checks the batch.
     func begin(in topic: HostedTopic?, _ topicPart: Int) {

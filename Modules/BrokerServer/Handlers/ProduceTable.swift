@@ -168,8 +168,9 @@ extension ProduceTable {
     /// What the request wants to wait for; nil if its `acks` is not valid.
     func acknowledgement(of number: Int) -> Acknowledgement? {
         switch requests[number].acks {
-        case 0: .appended
-        case 1: .durable
+        // With 0 nobody is told. But only a request that waits for the disk counts as memory of
+        // its client, and so slows down a client that sends faster than the disk writes.
+        case 0, 1: .durable
         case -1: .committed
         default: nil
         }
@@ -251,7 +252,7 @@ extension ProduceTable {
     /// Learns how a produce to one partition ended.
     func end(_ ticket: ProposalTicket, _ outcome: ProduceOutcome) {
         let part = part(ticket)
-        if parts[part].recompressedBytes > 0 { releaseRecompressed(part, after: outcome) }
+        if parts[part].recompressedBytes > 0 { releaseRecompressed(part) }
         switch outcome {
         case .appended(let baseOffset):
             metrics.produced(bytes: parts[part].bytes, records: Int(parts[part].recordCount))
@@ -314,19 +315,11 @@ extension ProduceTable {
         }
     }
 
-    /// Gives back the memory of a recompressed batch; with `acks=0`, only once the batch is on
-    /// disk.
-    private func releaseRecompressed(_ part: Int, after outcome: ProduceOutcome) {
+    /// Gives back the memory of a recompressed batch.
+    private func releaseRecompressed(_ part: Int) {
         let (bytes, number) = (parts[part].recompressedBytes, parts[part].request)
-        let connection = requests[number].request?.connection
-        let release = { [shard] in
-            Self.reserve(-bytes, of: connection, shard)
-            shard.inspector.release(bytes)
-        }
-        guard case .appended(let offset) = outcome, requests[number].acks == 0,
-            let replica = shard.table.partition(of: parts[part].group)?.replica
-        else { return release() }
-        replica.confirm(Offset(offset), .durable) { _ in release() }
+        Self.reserve(-bytes, of: requests[number].request?.connection, shard)
+        shard.inspector.release(bytes)
     }
 }
 

@@ -41,7 +41,7 @@ import Testing
         return Int(partition.highWatermark.rawValue)
     }
 
-    @Test(arguments: [1, -1] as [Int16])
+    @Test(arguments: [0, 1, -1] as [Int16])
     func `produces that are read already wait while the disk is behind`(acks: Int16) throws {
         let manual = try Self.start()
         defer { manual.close() }
@@ -51,6 +51,20 @@ import Testing
         #expect(begun > 1 && begun * KafkaRequest.objectBytes < Self.memoryMax / 2)
         #expect(manual.broker.memory.held > begun * KafkaRequest.objectBytes)
         #expect(try Self.finish(manual) == Self.count)
+        #expect(manual.broker.memory.held == 0)
+    }
+
+    @Test func `produces with acks=0 that wait for the disk outlast their connection`() throws {
+        let manual = try Self.start()
+        defer { manual.close() }
+        let client = try manual.connect()
+        manual.receive(Self.produces(acks: 0), on: client)
+        client.close(promise: nil)
+        Self.passTurns(manual)
+        let begun = manual.broker.shard.produces.count
+        #expect(begun > 1 && begun * KafkaRequest.objectBytes < Self.memoryMax / 2)
+        #expect(try Self.finish(manual) == Self.count)
+        #expect(!manual.broker.hasClients)
         #expect(manual.broker.memory.held == 0)
     }
 
