@@ -57,6 +57,14 @@ struct HeldMessages: Sendable {
     /// What the messages count towards the broker's limit.
     var weight: Int { messages.count + (Self.halfWeight - 1) * count(.prepared) + sizeWeight }
 
+    /// What the messages that a note adds will count.
+    static func weight(addedBy note: DelayNote) -> Int {
+        note.steps.reduce(0) { sum, step in
+            guard case .add(let kind, _, _, let length) = step else { return sum }
+            return sum + (kind == .prepared ? halfWeight : 1) + length / bytesPerWeight
+        }
+    }
+
     /// Whether the last note waits for its batch.
     var awaitsBatch: Bool { awaiting != nil }
 

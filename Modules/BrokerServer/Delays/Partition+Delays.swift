@@ -74,7 +74,9 @@ extension Partition {
         note.producer = held.isAll ? batch.producer : nil
         note.batchChecksum = payload.flatMap { Payload($0).batchChecksum }
         isProposing = true
-        if let failure = replica.append(.note(note.head() + held.bytes)) {
+        let failure = replica.append(.note(note.head() + held.bytes))
+        if failure == nil { makeDelays().noteProposed(note) }
+        if let failure {
             proposalEnded(ticket, failure)
         } else if let payload {
             replica.propose(payload, acknowledgement, ticket)

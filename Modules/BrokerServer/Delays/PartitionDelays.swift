@@ -18,6 +18,8 @@ final class PartitionDelays {
     private let service: DelayService
     /// What the broker's limit knows of the messages here.
     private var counted = 0
+    /// The weight of the messages that `leader` has proposed and that are not committed yet.
+    private var proposedWeight = 0
     /// The oldest entry that was needed at the last look.
     private var needed: LogIndex?
     /// Whether messages were held since the last look; all of them may be gone by the next one.
@@ -30,8 +32,19 @@ final class PartitionDelays {
         leadershipChanged()
     }
 
+    /// Counts the messages of a note before its commit: many more may arrive until then.
+    func noteProposed(_ note: DelayNote) {
+        guard leader != nil else { return }
+        proposedWeight += HeldMessages.weight(addedBy: note)
+        count()
+    }
+
     /// Takes a committed note.
     func take(_ note: DelayNote, headBytes: Int, _ row: EntryRow) {
+        if proposedWeight > 0 {
+            // A note from before this leader was confirmed has not been counted.
+            proposedWeight = max(0, proposedWeight - HeldMessages.weight(addedBy: note))
+        }
         change(by: row.index) {
             $0.take(note, headBytes: headBytes, at: row.index, term: row.term, $1)
         }
@@ -55,10 +68,16 @@ final class PartitionDelays {
         var changes: [HeldMessages.Change] = []
         let isLed = leader != nil
         body(&held) { if isLed { changes.append($0) } }
-        service.count(held.weight - counted)
-        counted = held.weight
-        if counted > 0 { hasHeld = true }
+        count()
+        if held.weight > 0 { hasHeld = true }
         if let entry, !changes.isEmpty { leader?.take(changes, of: entry) }
+    }
+
+    /// Brings the broker's count up to date.
+    private func count() {
+        let weight = held.weight + proposedWeight
+        service.count(weight - counted)
+        counted = weight
     }
 
     /// Begins or ends the work of a leader.
@@ -66,6 +85,9 @@ final class PartitionDelays {
         let leads = partition.isConfirmedLeader && !service.isStopped
         let term = leads ? partition.leadership.term : nil
         guard term != leader?.term else { return }
+        // What the former term has proposed may never be committed.
+        proposedWeight = 0
+        count()
         leader?.end()
         leader = term.map { DelayLeader(partition, self, service, term: $0) }
         leader?.begin()
