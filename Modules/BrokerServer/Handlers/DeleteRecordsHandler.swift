@@ -13,6 +13,8 @@ enum DeleteRecordsHandler {
     private static let timeoutMax: Int32 = 60_000
     /// The same for a part of a long request whose time is over: enough for sound partitions.
     private static let lateTimeoutMax: Int32 = 1_000
+    /// The memory that a partition of a request takes while it waits, in bytes; an estimate.
+    static let partitionBytes = 400
 
     /// How long the partitions are waited for.
     ///
@@ -26,12 +28,23 @@ enum DeleteRecordsHandler {
         _ request: KafkaRequest,
         _ reader: inout KafkaReader
     ) throws(KafkaCodecError) {
+        let bodyBytes = reader.rest.readableBytes
         let body = try DeleteRecordsRequest(reading: &reader, version: request.version)
         let count = body.topics.reduce(0) { $0 + $1.partitions.count }
         let whole = request.part?.whole
         let pending = PendingAnswers<Result>(count: count) { results in
             if results.contains(where: { $0.error == .requestTimedOut }) { whole?.isLate = true }
             respond(request, body, results)
+        }
+        // This counts until all partitions have answered, also after the request's timeout.
+        // Otherwise a client that names a short one could send without any limit.
+        let bytes = count == 0 ? 0 : bodyBytes + (body.topics.count + count) * partitionBytes
+        request.connection.reserve(bytes)
+        var missing = count
+        let settle = { (place: Int, result: Result) in
+            missing -= 1
+            if missing == 0 { request.connection.reserve(-bytes) }
+            pending.settle(place, result)
         }
         let client = (request.principal, request.connection.peer)
         var place = 0
@@ -41,7 +54,7 @@ enum DeleteRecordsHandler {
             for wanted in topic.partitions {
                 let (name, settled) = (topic.name, place)
                 guard mayDelete else {
-                    pending.settle(settled, Result(error: .topicAuthorizationFailed))
+                    settle(settled, Result(error: .topicAuthorizationFailed))
                     place += 1
                     continue
                 }
@@ -56,7 +69,7 @@ enum DeleteRecordsHandler {
                         }
                         delete(before: wanted.offset, in: partition, broker, for: client, answer)
                     },
-                    then: { pending.settle(settled, $0) }
+                    then: { settle(settled, $0) }
                 )
                 place += 1
             }

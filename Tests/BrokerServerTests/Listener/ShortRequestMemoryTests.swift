@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Metadata
 import Model
 import NIOCore
 import NIOEmbedded
@@ -65,6 +66,31 @@ import Testing
         #expect(begun > 1 && begun * KafkaRequest.objectBytes < Self.memoryMax / 2)
         #expect(try Self.finish(manual) == Self.count)
         #expect(!manual.broker.hasClients)
+        #expect(manual.broker.memory.held == 0)
+    }
+
+    @Test func `a deletion of records counts until it is done, also after its timeout`() throws {
+        let manual = try ManualBroker()
+        defer { manual.close() }
+        manual.controller.commit(.setFeatureLevel(FeatureLevel.newest))
+        manual.createTopic("t")
+        let client = try manual.connect()
+        let produce = ServingTests.produceRequest("t", 0, testBatch(["a"]))
+        manual.receive(TestClient.frame(.produce, 9, produce), on: client)
+        manual.settle()
+        try #require(try manual.produced(on: client).count == 1)
+
+        var partition = DeleteRecordsRequest.DeleteRecordsTopic.DeleteRecordsPartition()
+        partition.offset = 1
+        var topic = DeleteRecordsRequest.DeleteRecordsTopic()
+        (topic.name, topic.partitions) = ("t", Array(repeating: partition, count: 100))
+        var request = DeleteRecordsRequest()
+        (request.topics, request.timeoutMs) = ([topic], 0)
+        manual.receive(TestClient.frame(.deleteRecords, 2, request), on: client)
+        Self.passTurns(manual)
+        #expect(try manual.answers(on: client).readableBytes > 0)
+        #expect(manual.broker.memory.held > 100 * DeleteRecordsHandler.partitionBytes)
+        manual.settle()
         #expect(manual.broker.memory.held == 0)
     }
 
