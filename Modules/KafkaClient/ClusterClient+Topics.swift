@@ -216,6 +216,55 @@ extension ClusterClient {
         return try Self.settings(in: results.first)
     }
 
+    /// Waits until the leaders of a topic's partitions have settings that were just changed.
+    ///
+    /// The controllers wait only a second for the brokers before they confirm a change. A leader
+    /// that hears of it later treats records by the old settings until then.
+    ///
+    /// - Parameter settings: with the values as brokers tell them.
+    /// - Returns: false if a leader lacks one at the deadline, or does not tell.
+    public func waitForLeaders(
+        of topic: String,
+        toHave settings: [(name: String, value: String)]
+    ) async throws(KafkaClientError) -> Bool {
+        guard !settings.isEmpty else { return true }
+        let end = NIODeadline.now() + options.deadline
+        var informed: Set<Int32> = []
+        while true {
+            let cluster = try await describe(topics: [topic])
+            let leaders = Set(cluster.topics.flatMap(\.partitions).map(\.leader))
+            let awaited = cluster.brokers.filter {
+                leaders.contains($0.id) && !informed.contains($0.id)
+            }
+            for broker in awaited where await has(settings, ofTopic: topic, at: broker.address) {
+                informed.insert(broker.id)
+            }
+            // A broker that does not know the topic yet names no partitions.
+            if !leaders.isEmpty, awaited.allSatisfy({ informed.contains($0.id) }) { return true }
+            guard NIODeadline.now() < end else { return false }
+            do { try await Task.sleep(for: .milliseconds(100)) } catch { throw .closed }
+        }
+    }
+
+    /// Whether the broker at an address says that a topic has these settings; asked once.
+    private func has(
+        _ settings: [(name: String, value: String)],
+        ofTopic topic: String,
+        at address: Address
+    ) async -> Bool {
+        var resource = DescribeConfigsRequest.DescribeConfigsResource()
+        resource.resourceType = 2
+        resource.resourceName = topic
+        resource.configurationKeys = settings.map(\.name)
+        var request = DescribeConfigsRequest()
+        request.resources = [resource]
+        let answer: DescribeConfigsResponse? = try? await ask(address, .describeConfigs, request)
+        let present = answer?.results.first?.configs ?? []
+        return settings.allSatisfy { setting in
+            present.contains { $0.name == setting.name && $0.value == setting.value }
+        }
+    }
+
     /// Asks which settings a topic would have if it were created without any: values by name.
     ///
     /// - Returns: nothing if it could not be created, or the user may not read its settings.

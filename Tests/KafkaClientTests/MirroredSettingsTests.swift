@@ -297,6 +297,55 @@ import ToolSupport
         await broker.stop()
     }
 
+    @Test(arguments: ["mirror", "restore"])
+    func `a copy waits until its leader knows that times are kept`(verb: String) async throws {
+        let (first, leader) = try await (FakeBroker.start(), FakeBroker.start(id: 1))
+        for broker in [first, leader] {
+            await broker.with { state in
+                state.clusterBrokers = [0: first.address, 1: leader.address]
+                state.leaders[FakeBroker.PartitionKey(topic: "orders", partition: 0)] = 1
+                state.clusterSettings = ["message.timestamp.type": "LogAppendTime"]
+            }
+        }
+        await leader.create("orders")
+        await leader.with { state in
+            state.mischief = { [unowned state] api, number in
+                guard api == .describeConfigs, number == 3 else { return .none }
+                state.settings = [["message.timestamp.type": "CreateTime"]]
+                return .none
+            }
+        }
+        let client = ClusterClient(bootstrap: [first.address])
+        if verb == "mirror" {
+            await first.create("orders")
+            try await client.keepRecordsUnchanged(in: "orders", own: [:])
+        } else {
+            let topic = BackupManifest.Topic(
+                name: "orders",
+                id: "",
+                replicationFactor: 1,
+                settings: [:],
+                partitions: [BackupManifest.Partition(id: 0, first: 0, end: 0)]
+            )
+            let folder = BackupFolder("unused")
+            let run = TopicRestore(topic, commits: [], as: "orders", from: folder, to: client)
+            try await run.perform(replicationFactor: nil)
+        }
+        let questions = await leader.with { $0.requests[.describeConfigs, default: 0] }
+        #expect(questions >= 3)
+        await client.close()
+        for broker in [first, leader] { await broker.stop() }
+    }
+
+    @Test func `a leader without a setting is waited for only until the deadline`() async throws {
+        let (broker, client) = try await ClusterClientTests.setUp(deadline: .seconds(1))
+        let times = [(name: "message.timestamp.type", value: "CreateTime")]
+        let hasThem = try await client.waitForLeaders(of: "orders", toHave: times)
+        #expect(!hasThem)
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `a restore puts no retention back without the policy`() async throws {
         let (broker, client) = try await ClusterClientTests.setUp()
         await broker.with { $0.settingsTimeouts = 1 }

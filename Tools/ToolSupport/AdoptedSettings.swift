@@ -40,7 +40,8 @@ extension ClusterClient {
 
     /// Switches off for a copy what would change or refuse the times of its records.
     ///
-    /// A topic takes such settings from its cluster, whatever the original has.
+    /// A topic takes such settings from its cluster, whatever the original has. Before records are
+    /// written, its leaders must have what was set: see `waitForLeaders(of:toHave:)`.
     ///
     /// - Parameter own: what is configured for the topic itself; that stays.
     /// - Returns: what was set; nothing if the cluster refuses to tell the topic's settings.

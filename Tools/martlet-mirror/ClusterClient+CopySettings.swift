@@ -20,7 +20,8 @@ extension ClusterClient {
             )
         }
         do throws(KafkaClientError) {
-            for (name, value) in try await keepTimes(in: topic, own: own) {
+            let times = try await keepTimes(in: topic, own: own)
+            for (name, value) in times {
                 Terminal.say(
                     """
                     martlet mirror: '\(topic)' gets \(name)=\(value) here, so that records keep \
@@ -28,6 +29,14 @@ extension ClusterClient {
                     """
                 )
             }
+            if try await waitForLeaders(of: topic, toHave: times) { return }
+            // One broker that hears no controllers must not stop the copying of all topics.
+            Terminal.say(
+                """
+                martlet mirror: warning: records of '\(topic)' may not keep their times: a leader \
+                here has not confirmed its settings
+                """
+            )
         } catch {
             guard !error.isPassing else { throw error }
             Terminal.say(

@@ -72,7 +72,16 @@ final class TopicRestore: Sendable {
             )
         }
         do {
-            lifted += try await client.keepTimes(in: name)
+            let times = try await client.keepTimes(in: name)
+            lifted += times
+            guard try await client.waitForLeaders(of: name, toHave: times) else {
+                throw ToolFailure(
+                    .refused,
+                    "records of '\(name)' would not keep their times: a leader has not confirmed "
+                        + "the topic's settings",
+                    advice: "`martlet cluster doctor` says if a broker hears no controllers."
+                )
+            }
             try await writeRecords(expired: 0..<Self.oldestKept(settings))
             // Settings and offsets of groups must not go to another topic with this name.
             try await client.requireSame(topic: name, id: state.withLock { $0.id })
