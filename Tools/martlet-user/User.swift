@@ -170,7 +170,9 @@ struct Delete: ToolCommand {
     func validate() throws { for user in users { try checked(user) } }
 
     func perform() async throws {
-        try await cluster.withLedClient("martlet-user") { client in
+        try await cluster.withClient("martlet-user") { client in
+            // Only the passwords that the broker knows are deleted: a newer one would stay.
+            try await client.requireCurrentMetadata()
             let outcomes = try await client.delete(users: try await known(users, client))
             for outcome in outcomes where outcome.error == nil {
                 print("deleted user '\(outcome.name)'")

@@ -23,6 +23,10 @@ extension ClusterTests {
                 }
                 let late = try await cluster.attempt("topic", "delete absent")
                 #expect(late.errors.contains("nothing was deleted"), "\(late.report)")
+                // The broker may lack a user, or one of the user's passwords.
+                let user = try await cluster.attempt("user", "delete absent --timeout 5")
+                #expect(user.exit == .status(1), "\(user.report)")
+                #expect(user.errors.contains("knows its last change"), "\(user.report)")
             }
         }
     }
