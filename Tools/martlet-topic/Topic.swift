@@ -350,8 +350,9 @@ struct Delete: ToolCommand {
         usage: "martlet topic delete <name> ... [<option> ...]",
         discussion: """
             It says what would go, and asks unless --yes is given; a y that is piped in counts, \
-            too. It ends when the brokers that are online know of it; they free the disk a \
-            moment later. One that is away may serve the topic until it hears a controller: see \
+            too. It waits up to a second until the brokers that are online know of it; they free \
+            the disk a moment later. \
+            One that is slow or away may serve the topic until it hears a controller: see \
             martlet-clients(7). Where auto_create_topics is true, a producer that still runs \
             creates the topic anew, without records. While the quota controller_mutation_rate is \
             used up, each topic waits as long as --timeout says.
