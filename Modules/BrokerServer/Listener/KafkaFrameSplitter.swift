@@ -12,10 +12,20 @@ public enum KafkaFrameError: Error, Equatable, Sendable, CustomStringConvertible
     /// The frame is too short to hold a request header.
     case tooShort(Int)
 
+    /// The first two bytes of a TLS handshake, whatever its version.
+    private static let tlsHandshakeStart = 0x1603
+    /// "GET ", read as a size.
+    private static let httpGetStart = 0x4745_5420
+
     /// A sentence for the log.
     public var description: String {
         switch self {
         case .sizeNegative(let size): "negative frame size \(size)"
+        // The first four bytes of another protocol are read as a size that is far too large.
+        case .sizeOverLimit(let size, _) where size >> 16 == Self.tlsHandshakeStart:
+            "a TLS handshake instead of a Kafka request: see the client's security.protocol"
+        case .sizeOverLimit(Self.httpGetStart, _):
+            "an HTTP request instead of a Kafka request: /metrics and /health are at listeners.http"
         case .sizeOverLimit(let size, let limit):
             "frame size \(size) exceeds the limit of \(limit) bytes"
         case .requestOverLimit(let key, let size, let limit):

@@ -104,6 +104,10 @@ import Testing
             (request(3, 1, [0, 0, 0, 1]), "(version 1 of metadata)"),
             (ByteBuffer(integer: Int32(-1)), "negative frame size -1"),
             (ByteBuffer(integer: Int32.max), "exceeds the limit"),
+            // OpenSSL names version 3.1 there, Java and Erlang 3.3.
+            (ByteBuffer(bytes: [0x16, 3, 1, 2, 0, 1]), "a TLS handshake instead of"),
+            (ByteBuffer(bytes: [0x16, 3, 3, 6, 9, 1]), "a TLS handshake instead of"),
+            (ByteBuffer(string: "GET /metrics HTTP/1.1\r\n"), "an HTTP request instead of"),
             (ByteBuffer(bytes: [0, 0, 0, 1, 9]), "no request header"),
         ]
         for (bytes, reason) in cases {
