@@ -111,8 +111,12 @@ final class TopicCreator {
             switch result {
             case .success(let response):
                 for created in response.topics where created.errorCode != 0 {
-                    // Another broker was quicker: the topic is there, which is all that was wanted.
-                    if created.errorCode != KafkaError.topicAlreadyExists.rawValue {
+                    // The topic is there, which is all that was wanted: another broker was
+                    // quicker, or only the wait for the topic's leaders has timed out.
+                    let isThere =
+                        created.errorCode == KafkaError.topicAlreadyExists.rawValue
+                        || created.errorCode == KafkaError.requestTimedOut.rawValue
+                    if !isThere {
                         BrokerLogLines.topicNotCreated(created.name, created.message, self.logger)
                     }
                     failed(created.errorCode)

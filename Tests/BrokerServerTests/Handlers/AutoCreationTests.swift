@@ -71,4 +71,18 @@ import Testing
         #expect(!broker.log.texts.contains { $0.contains("is not created") })
         try await broker.stop()
     }
+
+    @Test func `a new topic whose leaders are late is not logged as refused`() async throws {
+        let broker = try await TestBroker.start()
+        let errors: [KafkaError] = [.requestTimedOut, .policyViolation]
+        for error in errors {
+            try await broker.reference.run { broker in
+                broker.played.creationError = error.rawValue
+                broker.topicCreator.create(broker.topicCreator.describe("new", 1, replicas: 1))
+            }
+            let isLogged = broker.log.texts.contains { $0.contains("is not created") }
+            #expect(isLogged == (error == .policyViolation))
+        }
+        try await broker.stop()
+    }
 }
