@@ -433,6 +433,9 @@ extension RaftManager: RaftMessageSink {
             replica.step(message)
         }
         replica.noticeArrivedSnapshots()
+        if replica.watchedMembers.contains(message.from) {
+            replica.stateMachine.heardWatchedMember()
+        }
         wasStepped(replica)
     }
 

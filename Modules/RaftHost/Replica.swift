@@ -34,6 +34,8 @@ public final class Replica {
 
     /// The members as far as changes of them were applied here.
     public internal(set) var configuration: ConfState
+    /// The members whose messages the state machine wants to hear of; usually none.
+    public var watchedMembers: [NodeID] = []
 
     /// The core, only for reading what does not change during a rest.
     ///

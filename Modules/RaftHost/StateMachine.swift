@@ -55,6 +55,11 @@ public protocol StateMachine: AnyObject {
     /// Learns of the group's members: at the start, and whenever they have changed here.
     func configurationChanged(_ configuration: ConfState)
 
+    /// Learns that a message of one of the ``Replica/watchedMembers`` was stepped.
+    ///
+    /// Heartbeats and their answers may pass without this.
+    func heardWatchedMember()
+
     /// Whether the entries are records that outlive their state.
     ///
     /// Then no snapshot replaces them: the log is cut by its own commands, and the state is saved
@@ -134,6 +139,9 @@ extension StateMachine {
 
     /// Nothing to do.
     public func configurationChanged(_ configuration: ConfState) {}
+
+    /// Nobody is watched.
+    public func heardWatchedMember() {}
 }
 
 /// Who leads a group, as one of its replicas sees it.

@@ -356,6 +356,9 @@ extension Partition: StateMachine {
         observer?.membersChanged(of: self)
     }
 
+    /// Takes a message of a follower that the other shards know as not in sync.
+    public func heardWatchedMember() { observer?.announce(identity.group) }
+
     /// Takes a change of role, term or leader.
     public func leadershipChanged(_ new: Leadership) {
         let old = leadership

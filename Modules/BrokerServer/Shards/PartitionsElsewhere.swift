@@ -1,4 +1,5 @@
 import Model
+import Raft
 import RaftHost
 import RaftLog
 
@@ -102,9 +103,17 @@ extension Shard {
     /// Lets the other shards know of a partition, unless they know all this.
     func announce(_ group: RaftGroupID) {
         guard !others.areNone else { return }
-        let summary = table.partition(of: group).map { PartitionSummary($0) }
+        let partition = table.partition(of: group)
+        let summary = partition.map { PartitionSummary($0) }
         guard summary != announced[group] else { return }
         announced[group] = summary
+        // A new leader is confirmed before all followers have answered it. The others must not
+        // count as behind until the next look.
+        if let replica = partition?.replica {
+            replica.watchedMembers = replica.configuration.voters.filter {
+                summary?.inSync?.contains($0) == false
+            }
+        }
         others.tellAll { broker in
             broker.elsewhere.take(group, summary)
             broker.metadata.replicaChanged()
@@ -113,8 +122,8 @@ extension Shard {
 
     /// The replicas that keep up, for an answer to a client; nil unless this shard leads the group.
     ///
-    /// The other shards are told as well. The client's next request may reach one of them, and
-    /// must not get an older answer there.
+    /// The other shards are told as well, at the end of this turn: the client's next request may
+    /// reach one of them.
     func inSyncNodesForClient(of group: RaftGroupID) -> [NodeID]? {
         guard let nodes = table.partition(of: group)?.inSyncNodesIfLeader else { return nil }
         if !others.areNone, nodes != announced[group]?.inSync { announce(group) }

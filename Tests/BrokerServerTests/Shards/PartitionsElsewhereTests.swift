@@ -9,32 +9,51 @@ import Testing
 
 @testable import BrokerServer
 
-/// What a shard knows of the partitions that another one leads.
+/// What a shard knows of a partition that another one leads.
+///
+/// One of two followers has answered. No time passes, so the regular look does not come.
 @Suite struct PartitionsElsewhereTests {
-    @Test func `no shard names fewer copies in sync than a client has just been told`() throws {
-        let leader = try ManualLeader(isElected: false)
+    private let leader: ManualLeader
+    private let other: ManualBroker
+    private var broker: Broker { leader.manual.broker }
+
+    init() throws {
+        leader = try ManualLeader(isElected: false)
+        other = try ManualBroker()
         for type in [MessageType.preVoteResponse, .voteResponse, .appendResponse] {
             leader.agree(leader.followers[0], type)
         }
-        let (broker, group, other) = (leader.manual.broker, leader.replica.id, try ManualBroker())
         let shards = [leader.manual, other].map { NIOLoopBound($0.broker, eventLoop: $0.loop) }
         broker.others.join(shards, ShardMap(count: 2), as: 0)
+        broker.shard.announce(leader.replica.id)
+        #expect(inSyncCountElsewhere() == 2)
+    }
+
+    private func inSyncCountElsewhere() -> Int? {
+        leader.manual.settle()
+        other.settle()
+        return other.broker.elsewhere[leader.replica.id]?.inSync?.count
+    }
+
+    @Test func `a follower is in sync on all shards as soon as it has answered`() {
         defer { broker.others.leave() }
-        func countElsewhere() -> Int? {
-            leader.manual.settle()
-            other.settle()
-            return other.broker.elsewhere[group]?.inSync?.count
-        }
-        broker.shard.announce(group)
-        #expect(countElsewhere() == 2)
-        // No time passes, so the regular look for changes does not come.
         leader.agree(leader.followers[1], .appendResponse)
-        let info = try #require(broker.metadata.partition(of: group))
+        #expect(inSyncCountElsewhere() == 3)
+        #expect(leader.replica.watchedMembers.isEmpty)
+    }
+
+    @Test func `what a client is told of the copies, the other shards are told as well`() throws {
+        defer { broker.others.leave() }
+        // As if the follower had only answered a heartbeat.
+        leader.replica.watchedMembers = []
+        leader.agree(leader.followers[1], .appendResponse)
+        #expect(inSyncCountElsewhere() == 2)
+        let info = try #require(broker.metadata.partition(of: leader.replica.id))
         let known = BrokersAtListener(
             metadata: broker.metadata,
             listener: ListenerAddress.usualName
         )
         #expect(MetadataHandler.describe(info, broker, known).isrNodes.count == 3)
-        #expect(countElsewhere() == 3)
+        #expect(inSyncCountElsewhere() == 3)
     }
 }
