@@ -14,8 +14,10 @@ public enum KafkaFrameError: Error, Equatable, Sendable, CustomStringConvertible
 
     /// The first two bytes of a TLS handshake, whatever its version.
     private static let tlsHandshakeStart = 0x1603
-    /// "GET ", read as a size.
-    private static let httpGetStart = 0x4745_5420
+    /// The first four bytes of the usual HTTP requests, read as sizes.
+    private static let httpStarts = ["GET ", "HEAD", "POST", "PUT "].map {
+        $0.utf8.reduce(0) { size, byte in size << 8 | Int(byte) }
+    }
 
     /// A sentence for the log.
     public var description: String {
@@ -24,7 +26,7 @@ public enum KafkaFrameError: Error, Equatable, Sendable, CustomStringConvertible
         // The first four bytes of another protocol are read as a size that is far too large.
         case .sizeOverLimit(let size, _) where size >> 16 == Self.tlsHandshakeStart:
             "a TLS handshake instead of a Kafka request: see the client's security.protocol"
-        case .sizeOverLimit(Self.httpGetStart, _):
+        case .sizeOverLimit(let size, _) where Self.httpStarts.contains(size):
             "an HTTP request instead of a Kafka request: /metrics and /health are at listeners.http"
         case .sizeOverLimit(let size, let limit):
             "frame size \(size) exceeds the limit of \(limit) bytes"

@@ -108,6 +108,7 @@ import Testing
             (ByteBuffer(bytes: [0x16, 3, 1, 2, 0, 1]), "a TLS handshake instead of"),
             (ByteBuffer(bytes: [0x16, 3, 3, 6, 9, 1]), "a TLS handshake instead of"),
             (ByteBuffer(string: "GET /metrics HTTP/1.1\r\n"), "an HTTP request instead of"),
+            (ByteBuffer(string: "POST / HTTP/1.1\r\n"), "an HTTP request instead of"),
             (ByteBuffer(bytes: [0, 0, 0, 1, 9]), "no request header"),
         ]
         for (bytes, reason) in cases {
