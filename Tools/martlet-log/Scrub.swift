@@ -135,7 +135,8 @@ struct Scrub: ToolCommand {
                     row.append(Self.state(of: copy, on: host.id, inSync: partition.inSync))
                     if copy.isDamaged || !partition.inSync.contains(host.id) { isWhole = false }
                 } else {
-                    row += ["-", "-", "not verified"]
+                    let reason = host.address == nil ? ": the broker is away or has failed" : ""
+                    row += ["-", "-", "not verified" + reason]
                     isWhole = false
                 }
                 table.add(row)

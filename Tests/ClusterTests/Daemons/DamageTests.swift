@@ -281,6 +281,7 @@ extension ClusterTests {
                 let scrubbed = try await cluster.scrub("u")
                 #expect(scrubbed.exit == .status(1), "\(scrubbed.report)")
                 #expect(scrubbed.output.contains("may be behind"), "\(scrubbed.report)")
+                #expect(scrubbed.output.contains("the broker is away"), "\(scrubbed.report)")
             }
         }
 
