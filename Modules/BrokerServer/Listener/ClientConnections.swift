@@ -143,6 +143,7 @@ final class ClientConnections {
         guard ticks % 10 == 0 else { return }
         watch.look(at: now, logger)
         memory.lookForShortage()
+        if memory.isShort { endWaitsThatHoldMemory() }
         guard ticks % 100 == 0 else { return }
         let limit = now - options.idleMax
         for connection in connections.values
@@ -156,6 +157,16 @@ final class ClientConnections {
     /// Answers all waiting fetches because the rights have changed; their clients will ask again.
     func endWaits() {
         for connection in Array(connections.values) { connection.parkedFetch?.hurry() }
+    }
+
+    /// Answers the waiting fetches of connections that hold more than a little.
+    ///
+    /// A fetch may wait for weeks, and all later answers wait behind it. Such a connection is not
+    /// read any more, so only an answer shows whether its client is still there.
+    private func endWaitsThatHoldMemory() {
+        for connection in connections.values.filter({ $0.heldBytes > ClientMemory.smallMax }) {
+            connection.parkedFetch?.hurry()
+        }
     }
 
     /// Closes every connection and waits for nothing more.

@@ -69,6 +69,29 @@ import Testing
         #expect(manual.broker.memory.held == 0)
     }
 
+    @Test func `a waiting fetch holds back later answers only while there is memory`() throws {
+        let manual = try ManualBroker(options: { $0.limits.memoryMax = 64 << 20 })
+        defer { manual.close() }
+        manual.createTopic("t")
+        let (greedy, modest) = (try manual.connect(), try manual.connect())
+        var bytes = TestClient.frame(.fetch, 11, ServingTests.fetchRequest("t", 0, wait: .max))
+        manual.receive(bytes, on: modest)
+        for _ in 0..<20 {
+            bytes.writeImmutableBuffer(TestClient.frame(.apiVersions, 0, ApiVersionsRequest()))
+        }
+        manual.receive(bytes, on: greedy)
+        func isAnsweredAfterLook(_ client: EmbeddedChannel) throws -> Bool {
+            Self.passTurns(manual)
+            manual.broker.clients.tick(10, at: .now())
+            Self.passTurns(manual)
+            return try manual.answers(on: client).readableBytes > 0
+        }
+        #expect(try !isAnsweredAfterLook(greedy))
+        manual.broker.memory.change(by: 20 << 20)
+        #expect(try isAnsweredAfterLook(greedy))
+        #expect(try !isAnsweredAfterLook(modest))
+    }
+
     @Test func `a deletion of records counts until it is done, also after its timeout`() throws {
         let manual = try ManualBroker()
         defer { manual.close() }
