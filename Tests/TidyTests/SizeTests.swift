@@ -61,10 +61,14 @@ import Testing
                 }
                 func oneLine() -> [Int] { [1].map { $0 } }
             }
+            protocol Required {
+                func withoutBody()
+                var value: Int { get }
+            }
             """
         let scan = SourceScanner(source.split(separator: "\n", omittingEmptySubsequences: false))
         #expect(scan.imports.map(\.module) == ["NIOCore", "Raft"])
-        #expect(scan.types.map(\.name) == ["Sample"])
+        #expect(scan.types.map(\.name) == ["Sample", "Required"])
         #expect(scan.functions.map(\.length) == [3, 5, 1])
     }
 }

@@ -90,10 +90,13 @@ struct SourceScanner {
             return
         }
         // The body ends with the first closing brace that stands as far left as the start.
+        // A requirement of a protocol opens none.
+        var hasBody = opened > 0
         for (end, candidate) in code[position...].dropFirst() {
+            if candidate.last == "{" { hasBody = true }
             let left = candidate.prefix { $0 == " " }.count
             guard left <= indentation, candidate.dropFirst(left).first == "}" else { continue }
-            functions.append((line, String(trimmed.prefix(60)), end - line + 1))
+            if hasBody { functions.append((line, String(trimmed.prefix(60)), end - line + 1)) }
             return
         }
     }
