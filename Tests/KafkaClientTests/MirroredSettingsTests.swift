@@ -243,15 +243,7 @@ import ToolSupport
     @Test func `a restore stops if the settings of its topic time out`() async throws {
         let (broker, client) = try await ClusterClientTests.setUp()
         await broker.with { $0.settingsTimeouts = 2 }
-        let topic = BackupManifest.Topic(
-            name: "old",
-            id: "",
-            replicationFactor: 1,
-            settings: ["retention.ms": "-1"],
-            partitions: [BackupManifest.Partition(id: 0, first: 0, end: 0)]
-        )
-        let folder = BackupFolder("unused")
-        let run = TopicRestore(topic, commits: [], as: "old", from: folder, to: client)
+        let run = TopicRestore.ofEmptyTopic("old", settings: ["retention.ms": "-1"], to: client)
         let failure = await #expect(throws: ToolFailure.self) {
             try await run.perform(replicationFactor: nil)
         }
@@ -267,15 +259,7 @@ import ToolSupport
                 api == .createTopics && number == 1 ? .refuse(.requestTimedOut) : .none
             }
         }
-        let topic = BackupManifest.Topic(
-            name: "old",
-            id: "",
-            replicationFactor: 1,
-            settings: [:],
-            partitions: [BackupManifest.Partition(id: 0, first: 0, end: 0)]
-        )
-        let folder = BackupFolder("unused")
-        let run = TopicRestore(topic, commits: [], as: "old", from: folder, to: client)
+        let run = TopicRestore.ofEmptyTopic("old", to: client)
         await #expect(throws: KafkaClientError.self) {
             try await run.perform(replicationFactor: nil)
         }
@@ -320,15 +304,7 @@ import ToolSupport
             await first.create("orders")
             try await client.keepRecordsUnchanged(in: "orders", own: [:])
         } else {
-            let topic = BackupManifest.Topic(
-                name: "orders",
-                id: "",
-                replicationFactor: 1,
-                settings: [:],
-                partitions: [BackupManifest.Partition(id: 0, first: 0, end: 0)]
-            )
-            let folder = BackupFolder("unused")
-            let run = TopicRestore(topic, commits: [], as: "orders", from: folder, to: client)
+            let run = TopicRestore.ofEmptyTopic("orders", to: client)
             try await run.perform(replicationFactor: nil)
         }
         let questions = await leader.with { $0.requests[.describeConfigs, default: 0] }
@@ -349,15 +325,11 @@ import ToolSupport
     @Test func `a restore puts no retention back without the policy`() async throws {
         let (broker, client) = try await ClusterClientTests.setUp()
         await broker.with { $0.settingsTimeouts = 1 }
-        let topic = BackupManifest.Topic(
-            name: "orders",
-            id: "",
-            replicationFactor: 1,
+        let run = TopicRestore.ofEmptyTopic(
+            "orders",
             settings: ["cleanup.policy": "compact", "retention.ms": "1000"],
-            partitions: [BackupManifest.Partition(id: 0, first: 0, end: 0)]
+            to: client
         )
-        let folder = BackupFolder("unused")
-        let run = TopicRestore(topic, commits: [], as: "orders", from: folder, to: client)
         try await run.putBack(["cleanup.policy", "retention.ms"])
         #expect(!run.isWhole)
         let changes = await broker.with { $0.settings }
@@ -374,15 +346,7 @@ import ToolSupport
                 api == .createTopics && number == 2 ? .doAndDrop : .none
             }
         }
-        let topic = BackupManifest.Topic(
-            name: "old",
-            id: "",
-            replicationFactor: 1,
-            settings: [:],
-            partitions: [BackupManifest.Partition(id: 0, first: 0, end: 0)]
-        )
-        let folder = BackupFolder("unused")
-        let run = TopicRestore(topic, commits: [], as: "old", from: folder, to: client)
+        let run = TopicRestore.ofEmptyTopic("old", to: client)
         let failure = await #expect(throws: ToolFailure.self) {
             try await run.perform(replicationFactor: nil)
         }

@@ -59,15 +59,7 @@ import ToolSupport
                 return .none
             }
         }
-        let topic = BackupManifest.Topic(
-            name: "orders",
-            id: "",
-            replicationFactor: 1,
-            settings: [:],
-            partitions: [BackupManifest.Partition(id: 0, first: 0, end: 0)]
-        )
-        let folder = BackupFolder("unused")
-        let run = TopicRestore(topic, commits: [], as: "orders", from: folder, to: client)
+        let run = TopicRestore.ofEmptyTopic("orders", to: client)
         let failure = await #expect(throws: ToolFailure.self) {
             try await run.perform(replicationFactor: nil)
         }
@@ -128,5 +120,23 @@ import ToolSupport
         await producer.close()
         await client.close()
         await broker.stop()
+    }
+}
+
+extension TopicRestore {
+    /// The restore of a topic that has one partition and no records; it reads no files.
+    static func ofEmptyTopic(
+        _ name: String,
+        settings: [String: String] = [:],
+        to client: ClusterClient
+    ) -> TopicRestore {
+        let topic = BackupManifest.Topic(
+            name: name,
+            id: "",
+            replicationFactor: 1,
+            settings: settings,
+            partitions: [BackupManifest.Partition(id: 0, first: 0, end: 0)]
+        )
+        return TopicRestore(topic, commits: [], as: name, from: BackupFolder("unused"), to: client)
     }
 }
