@@ -302,7 +302,7 @@ import ToolSupport
         let client = ClusterClient(bootstrap: [first.address])
         if verb == "mirror" {
             await first.create("orders")
-            try await client.keepRecordsUnchanged(in: "orders", own: [:])
+            try await client.keepRecordsUnchanged(in: "orders", own: [:], original: [:])
         } else {
             let run = TopicRestore.ofEmptyTopic("orders", to: client)
             try await run.perform(replicationFactor: nil)
@@ -311,6 +311,19 @@ import ToolSupport
         #expect(questions >= 3)
         await client.close()
         for broker in [first, leader] { await broker.stop() }
+    }
+
+    @Test func `a mirror advises no reset of a setting that the original has`() {
+        let (type, limit) = ("message.timestamp.type", "message.timestamp.after.max.ms")
+        func advice(_ name: String, _ original: [String: String]) -> String {
+            ClusterClient.advice(forKeptTime: name, original: original)
+        }
+        #expect(advice(type, [limit: "5"]).hasPrefix("reset it "))
+        #expect(advice(type, [type: "CreateTime"]).hasPrefix("leave it"))
+        #expect(advice(type, [type: "LogAppendTime"]).hasPrefix("set \(type)=LogAppendTime "))
+        #expect(advice(limit, [limit: "5"]).hasPrefix("set \(limit)=5 "))
+        let older = ["message.timestamp.difference.max.ms": "9"]
+        #expect(advice(limit, older).hasPrefix("set \(limit)=9 "))
     }
 
     @Test func `a leader without a setting is waited for only until the deadline`() async throws {

@@ -3,13 +3,28 @@ import ToolSupport
 
 // What a mirror does with the settings of one copy, in the cluster of that copy.
 extension ClusterClient {
+    /// What a person has to do later with a setting that a copy got to keep the times of records.
+    ///
+    /// A reset brings the value of this cluster, which is wrong if the original has its own.
+    static func advice(forKeptTime name: String, original: [String: String]) -> String {
+        if let later = settingsToSetLater(among: original).first(where: { $0.hasPrefix("\(name)=") }
+        ) {
+            return "set \(later) when the mirror has ended"
+        }
+        return original[name] == nil
+            ? "reset it when the mirror has ended" : "leave it, since the original has it, too"
+    }
+
     /// Deals with the settings here by which a copied record would differ from its original.
     ///
     /// Such a record is not recognised after a stop either, and is copied again. What a person has
     /// set for the topic stays: its producers may need it already.
+    ///
+    /// - Parameter original: what is configured for the original itself.
     func keepRecordsUnchanged(
         in topic: String,
-        own: [String: String]
+        own: [String: String],
+        original: [String: String]
     ) async throws(KafkaClientError) {
         for setting in ClusterClient.settingsToSetLater(among: own) {
             Terminal.say(
@@ -25,7 +40,7 @@ extension ClusterClient {
                 Terminal.say(
                     """
                     martlet mirror: '\(topic)' gets \(name)=\(value) here, so that records keep \
-                    their times: reset it when the mirror has ended
+                    their times: \(Self.advice(forKeptTime: name, original: original))
                     """
                 )
             }

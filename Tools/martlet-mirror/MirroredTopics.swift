@@ -414,7 +414,7 @@ struct MirroredTopics {
                     + "its settings here cannot be read"
             )
         }
-        try await target.keepRecordsUnchanged(in: topic, own: here)
+        try await target.keepRecordsUnchanged(in: topic, own: here, original: settings)
         await ShorterRetention(topic: topic, ownThere: settings, ownHere: here)
             .warn(from: settingsSource, to: target, named: targetWords)
     }
