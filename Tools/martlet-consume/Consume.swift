@@ -130,8 +130,9 @@ struct Consume: ToolCommand {
             var starts = names.map { ($0, firsts[$0] ?? 0) }
             var ends: [PartitionName: Int64] = [:]
             if exit {
-                ends = try await client.everyOffset(of: names, at: .latest)
-                    .filter { $1 > firsts[$0] ?? 0 }
+                let latest = try await client.everyOffset(of: names, at: .latest)
+                try from?.refuseDateAsOffset(ends: latest)
+                ends = latest.filter { $1 > firsts[$0] ?? 0 }
                 starts.removeAll { ends[$0.0] == nil }
             }
             let printing = Printing(
@@ -204,6 +205,18 @@ struct StartArgument: ExpressibleByArgument, CustomStringConvertible {
     var isOffset: Bool {
         guard case .position(.offset) = place else { return false }
         return true
+    }
+
+    /// Refuses a date without `@` and dashes: as an offset it would show nothing, without an error.
+    func refuseDateAsOffset(ends: [PartitionName: Int64]) throws {
+        guard let number = Int64(description), ends.values.allSatisfy({ $0 < number }),
+            let time = TimeText.withDashes(description)
+        else { return }
+        throw ToolFailure(
+            .refused,
+            "no partition has offset \(number), and it looks like a time",
+            advice: "Write --from \(time) for that time."
+        )
     }
 
     func offsets(

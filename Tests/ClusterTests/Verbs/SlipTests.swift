@@ -46,6 +46,10 @@ extension ClusterTests {
                 #expect(date.exit == .status(1), "\(date.report)")
                 #expect(date.errors.contains("--to @2025-01-05 for"), "\(date.report)")
                 try await cluster.succeed("group", "reset g t --to 9999999999 --yes")
+                let read = try await cluster.attempt("consume", "t -e --from 20250105")
+                #expect(read.exit == .status(1), "\(read.report)")
+                #expect(read.errors.contains("--from @2025-01-05 for"), "\(read.report)")
+                try await cluster.succeed("consume", "t -e --from 3")
             }
         }
 
