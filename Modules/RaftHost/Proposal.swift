@@ -3,8 +3,6 @@ import NIOCore
 
 /// When a proposal is answered: Kafka's `acks`.
 public enum Acknowledgement: Sendable {
-    /// As soon as it stands in the leader's log in memory.
-    case appended
     /// When the leader's log has it on stable storage (`acks=1` and `acks=0`).
     case durable
     /// When it is committed: on stable storage on a majority (`acks=all`).

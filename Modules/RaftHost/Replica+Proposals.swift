@@ -113,11 +113,7 @@ extension Replica {
             proposer: proposer
         )
         if !isDirty { manager.markDirty(self) }
-        if case .appended = acknowledgement {
-            tell(proposer, proposal.done)
-        } else {
-            pending.append(proposal)
-        }
+        pending.append(proposal)
     }
 
     /// Keeps a function until its proposal has ended.
@@ -142,14 +138,13 @@ extension Replica {
         while let first = pending.first {
             let reached =
                 switch first.acknowledgement {
-                case .appended: true
                 case .durable: first.index <= durable
                 case .committed, .copied: first.index <= applied
                 }
             guard reached else { return }
             pending.removeFirst()
             switch first.acknowledgement {
-            case .appended, .durable: break
+            case .durable: break
             case .copied(let count) where !isHeld(first.index, by: count):
                 copying.append(first)
                 continue

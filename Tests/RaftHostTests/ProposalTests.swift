@@ -30,8 +30,6 @@ import Testing
             if case .done(let offset, _, _) = ended.outcome { offset } else { nil }
         }
         #expect(offsets == [0, 2])
-        replica.propose(batch("d"), .appended, ticket(3))
-        #expect(machine.ended.last?.ticket == ticket(3), "it waits for nothing")
     }
 
     @Test func `a state machine hears of a lost leadership and of a replica that does not lead`()

@@ -287,7 +287,7 @@ extension Simulation {
         nextNumber += 1
         trace.tell(now, "admin", "settles", "g\(leader.id) with batch \(batch)")
         // If it is refused, the next batch of a producer does as well.
-        leader.propose(Self.batch(batch, 0), .appended) { _ in }
+        leader.propose(Self.batch(batch, 0), .committed) { _ in }
         isTouched[Int(leader.nodeID.owner) - 1] = true
         return false
     }

@@ -20,12 +20,7 @@ extension Simulation {
         }
         let number = nextNumber
         nextNumber += 1
-        let acknowledgement: Acknowledgement =
-            switch random.below(10) {
-            case 0: .appended
-            case 1: .durable
-            default: .committed
-            }
+        let acknowledgement: Acknowledgement = random.below(10) == 1 ? .durable : .committed
         let isCalm = !isStormy
         trace.tell(now, hosts[place].name, "produce", "g\(plan.group) batch \(number)")
         trace.mix(now, 4, plan.group.rawValue, UInt64(place), UInt64(number))
