@@ -455,6 +455,8 @@ import Testing
         troubles.note(.groups(2), at: start + .seconds(30))
         #expect(troubles.current(at: start + .seconds(60)) == [.groups(2)])
         #expect(troubles.current(at: start + .seconds(90)).isEmpty)
+        // Otherwise a person who has made room would cancel more messages.
+        #expect(Trouble.delayedMessages.advice.contains("a minute after there is room"))
     }
 }
 

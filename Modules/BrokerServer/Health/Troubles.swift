@@ -182,7 +182,8 @@ enum Trouble: Equatable, Sendable {
             "Delete those that nobody needs: martlet group list --kind share; "
                 + "martlet group delete NAME"
         case .delayedMessages:
-            "martlet delayed list TOPIC shows them. Cancel some, or raise delayed_messages_max."
+            "martlet delayed list TOPIC shows them. Cancel some, or raise delayed_messages_max. "
+                + "This is said for up to a minute after there is room again."
         case .unmovedMessages(let topic, _):
             "Until then the partition's old segments are not deleted or compacted. Make room for "
                 + "a copy of them, and in a compacted topic for a compaction, too. They are shown "
