@@ -56,11 +56,12 @@ final class ClientConnections {
     var isEmpty: Bool { connections.isEmpty }
 
     /// Takes a client's connection in; throws if a limit is reached, which closes it.
+    @discardableResult
     func accept(
         _ channel: any Channel,
         for broker: Broker,
         at listener: ClientListener = .usual
-    ) throws {
+    ) throws -> KafkaConnection {
         let peer = channel.remoteAddress?.callerAddress ?? "unknown"
         let descriptor = try channel.descriptor
         let overQuota = broker.quotas.refusal(ofConnectionFrom: peer)
@@ -91,6 +92,7 @@ final class ClientConnections {
             closed(connection)
             throw error
         }
+        return connection
     }
 
     /// Counts a connection as a stranger's no more.
@@ -140,9 +142,12 @@ final class ClientConnections {
     func tick(_ ticks: UInt64, at now: NIODeadline) {
         memory.findCrowdingAddress(among: connections.values)
         memory.tick(now)
+        if memory.reserve.isAwaited {
+            for connection in connections.values { connection.closeIfLoanIsUnused(at: now) }
+        }
         guard ticks % 10 == 0 else { return }
         watch.look(at: now, logger)
-        memory.lookForShortage()
+        memory.lookForShortage(at: now)
         if memory.isShort { endWaitsThatHoldMemory() }
         guard ticks % 100 == 0 else { return }
         let limit = now - options.idleMax
@@ -151,7 +156,7 @@ final class ClientConnections {
             connection.close(.idle)
         }
         connectionsGauge.set(connections.count)
-        metrics.clientMemory.set(memory.held)
+        metrics.clientMemory.set(memory.held + memory.reserve.lent)
     }
 
     /// Answers all waiting fetches because the rights have changed; their clients will ask again.

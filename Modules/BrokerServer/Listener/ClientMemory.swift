@@ -8,7 +8,7 @@ import Synchronization
 /// one part in `n + 1` each, and another such part stays free for whoever comes next. The last
 /// quarter is for clients that have taken their answers so far: an attacker has to behave first.
 /// Clients that have not logged in yet share a part of the first quarter, so that they keep no user
-/// out.
+/// out. New requests leave the last eighth to answers, so that producers keep no consumer out.
 ///
 /// One address may take all of it, since all clients may be behind one proxy. But while it holds
 /// more than half, the other addresses together have a quarter of their usual part whatever it
@@ -20,8 +20,9 @@ import Synchronization
 ///
 /// - Thread: the event loop of the connections.
 /// - Invariant: nobody waits for ever. What others hold ends with an answer, or with their
-///   connection once they are too slow; and memory for one request of the largest size is kept
-///   aside, with which one after the other of those who wait finishes its request, or is closed.
+///   connection once they are too slow. Half-read produces get the rest of their memory from
+///   `ProduceReserve`. Of the others who wait, one after the other is favored: it finishes its
+///   request, or is closed.
 final class ClientMemory {
     /// What a connection may hold however little is left: small requests always get through.
     static let smallMax = 8 << 10
@@ -32,10 +33,12 @@ final class ClientMemory {
     private static let wakesMax = 100
     /// Three quarters of `client_memory_bytes`.
     private let budget: Int
-    /// The budget less one request of the largest size.
+    /// The budget less the reserve.
     private let shared: Int
     private let counts: SharedLimits
-    /// What the connections of all event loops hold, in bytes.
+    /// What is kept aside for produces.
+    var reserve: ProduceReserve { counts.produceReserve }
+    /// What the connections of all event loops hold, in bytes; without what they have borrowed.
     var held: Int { counts.clientBytes.load(ordering: .relaxed) + untold }
     /// The part of these bytes that the other event loops do not know of yet; negative if less is
     /// held here than they think.
@@ -51,7 +54,7 @@ final class ClientMemory {
     private var waiting: Deque<KafkaConnection> = []
     /// How long the favored connection may be silent.
     private let silenceMax: TimeAmount
-    /// The connection whose request has what is kept aside; what it holds is not counted as shared.
+    /// The connection that may go on whatever is left; what it holds is not counted as shared.
     private var favored: KafkaConnection? {
         didSet {
             guard favored !== oldValue else { return }
@@ -77,8 +80,7 @@ final class ClientMemory {
         self.crowding = CrowdingAddress(counts)
         // The heap keeps holes between large buffers, which nobody holds and which are memory, too.
         self.budget = limits.memoryMax / 4 * 3
-        // Where the largest request may have more than a quarter, the holes have to make room.
-        self.shared = budget - min(limits.requestBytesMax, limits.memoryMax / 4 + 64 << 10)
+        self.shared = budget - limits.reserveBytes
         self.answerMin = min(1 << 20, shared / 16)
         self.silenceMax = limits.shortTimeMax
         self.nextTurn = nextTurn
@@ -87,7 +89,7 @@ final class ClientMemory {
     /// Whether half of it is used, so that slow clients have less time.
     var isShort: Bool { held > shared / 2 }
 
-    /// Whether nothing is left, not even of what is kept aside.
+    /// Whether the whole budget is held.
     var isExhausted: Bool { held >= budget }
 
     /// Whether clients hold one and a half times `client_memory_bytes`.
@@ -96,12 +98,13 @@ final class ClientMemory {
     /// How many connections wait for memory.
     var waitingCount: Int { waiting.count }
 
-    /// What is left for a connection.
-    private func rest(for connection: KafkaConnection) -> Int {
+    /// What is left for a connection, of at most `partMax` for all.
+    private func rest(for connection: KafkaConnection, partMax: Int = .max) -> Int {
         let used =
             held - (favored?.heldBytes ?? counts.favoredBytes.load(ordering: .relaxed))
-        let part =
+        let usual =
             connection.isLoggingIn ? shared / 4 : connection.takesAnswers ? shared : shared / 4 * 3
+        let part = min(usual, partMax)
         guard let address = crowding.address, address != connection.peer else { return part - used }
         return max(part - used, part / 4 - (held - crowding.held))
     }
@@ -117,9 +120,13 @@ final class ClientMemory {
     /// part of what is left of the whole budget; a small part, since they are dropped at its end.
     var leftoverShareMax: Int { (budget - held) / 4 }
 
-    /// Whether a connection may take more.
-    func mayTake(_ connection: KafkaConnection) -> Bool {
-        connection.heldBytes < shareMax(of: connection) || connection === favored
+    /// How many bytes may be read from a connection's socket; 0 or less if it has to wait.
+    func readRoom(of connection: KafkaConnection) -> Int {
+        if connection.readsWithLoan || connection === favored {
+            return max(connection.splitter.missingBytes, 1)
+        }
+        let partMax = connection.readsOtherRequest ? shared : shared / 8 * 7
+        return max(rest(for: connection, partMax: partMax), Self.smallMax) - connection.heldBytes
     }
 
     /// Whether there is memory for another answer of unknown size.
@@ -254,10 +261,14 @@ extension ClientMemory {
 
     /// Notes a trouble if short requests have had to wait for a while; called once a second.
     ///
-    /// Connections that hold much do not count: fast producers are slowed down in this way. Nor
-    /// do those that have not logged in, so that strangers cannot raise an alert.
-    func lookForShortage() {
-        let isSeen = waiting.contains { !$0.isClosed && !$0.isLoggingIn && $0.heldBytes < 64 << 10 }
+    /// Connections that hold much do not count, nor produces that have waited only briefly: fast
+    /// producers are slowed down in this way. Nor do those that have not logged in, so that
+    /// strangers cannot raise an alert.
+    func lookForShortage(at now: NIODeadline) {
+        let isSeen = waiting.contains {
+            !$0.isClosed && !$0.isLoggingIn && $0.heldBytes < 64 << 10 && $0.lacksMemory
+                && (!$0.readsProduce || $0.lastActivity + silenceMax < now)
+        }
         shortageLooks = min(max(shortageLooks + (isSeen ? 1 : -1), 0), Self.shortageLooksMax)
         if shortageLooks == Self.shortageLooksMax { counts.troubles.note(.clientMemory) }
     }

@@ -69,6 +69,7 @@ extension KafkaConnection {
     private func forgetLeftovers() {
         splitter = KafkaFrameSplitter()
         next = nil
+        giveUpLoan()
     }
 
     /// Whether a frame is a produce with `acks=0`.

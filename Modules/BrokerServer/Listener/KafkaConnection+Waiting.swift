@@ -21,8 +21,9 @@ extension KafkaConnection {
         let bytes = requestBytes + reservedBytes + pipelinedBytes
         guard requestBytes > 0, bytes > ClientMemory.smallMax else { return false }
         if isClosed { return bytes > broker.memory.leftoverShareMax }
-        // The favored connection has to go on, or it would be closed for its silence.
-        return bytes > broker.memory.shareMax(of: self) && !broker.memory.isFavored(self)
+        // These have to go on, or they would be closed for their silence.
+        if readsWithLoan || broker.memory.isFavored(self) { return false }
+        return bytes > broker.memory.shareMax(of: self)
     }
 
     /// Whether a frame may be dispatched now.
@@ -38,17 +39,37 @@ extension KafkaConnection {
         if let next {
             return hasLongAnswer(next) && !waitsForEarlier(next) && !broker.memory.mayAnswer(self)
         }
-        return !broker.memory.mayTake(self)
+        return broker.memory.readRoom(of: self) <= 0
+    }
+
+    /// Waits for shared memory or for a loan, whichever comes first.
+    func waitForMemory() {
+        askForLoan()
+        broker.memory.wait(self)
+    }
+
+    /// Goes on after a wait for memory: some is free again, or this connection is favored.
+    func memoryIsFree() {
+        waitsForMemory = false
+        advance()
+    }
+
+    /// The memory that a fetch may fill with its answer: a small part of what is left, so that many
+    /// clients who never read theirs leave something for the others.
+    var answerBytesMax: Int {
+        let fairMax = min(limits.answerBytesMax, broker.memory.shareMax(of: self) / 8)
+        return broker.quotas.areNone ? fairMax : min(fairMax, fetchBytesMax(of: lastClientID))
     }
 
     /// Whether this may be the one connection that goes on while memory is short.
     ///
-    /// Yes if a request is half read, if the client reads its answers, or if it wants no records.
+    /// Yes if the client reads its answers, or if it wants no records. Yes, too, if a request is
+    /// half read, unless it is a produce: those borrow their memory.
     ///
     /// A new client asks for metadata first, and must get them while others catch up.
     var mayBeFavored: Bool {
-        guard let next, !takesAnswers else { return true }
-        return !KafkaRequests.fetchesRecords(next.getInteger(at: next.readerIndex))
+        guard let next else { return readsOtherRequest }
+        return takesAnswers || !KafkaRequests.fetchesRecords(next.getInteger(at: next.readerIndex))
     }
 
     private func hasLongAnswer(_ frame: ByteBuffer) -> Bool {

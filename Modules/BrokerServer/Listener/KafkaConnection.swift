@@ -51,7 +51,7 @@ final class KafkaConnection: ChannelDuplexHandler {
     var splitter: KafkaFrameSplitter
     private(set) var order = ResponseOrder()
     /// The client id of the last request: most clients never change it.
-    private var lastClientID = ""
+    private(set) var lastClientID = ""
     /// A whole frame that cannot be dispatched yet.
     var next: ByteBuffer?
     private var isClosing = false
@@ -93,10 +93,12 @@ final class KafkaConnection: ChannelDuplexHandler {
     var pipelinedBytes: Int {
         max((context == nil ? unansweredCount : order.count) - 1, 0) * KafkaRequest.objectBytes
     }
-    /// All of it, as `ClientMemory` has counted it.
+    /// All of it but what is borrowed, as `ClientMemory` has counted it.
     private(set) var heldBytes = 0
     /// Whether it stands in the queue of `ClientMemory`.
     var waitsForMemory = false
+    /// What it has of `ProduceReserve`, or has asked for.
+    var loan: Loan?
     /// Whether it is closed and out of the list of connections; its requests may still wait.
     var isForgotten = false
 
@@ -241,17 +243,14 @@ extension KafkaConnection {
 
     /// Reads on if that was asked for, or waits for memory.
     private func readOn() {
-        guard wantsRead || next != nil, mayDispatch else { return }
-        guard !lacksMemory else { return broker.memory.wait(self) }
-        guard wantsRead, !hasFrames else { return }
+        if !needsRestOfLoan {
+            guard wantsRead || next != nil, mayDispatch else { return }
+            guard !lacksMemory else { return waitForMemory() }
+            guard !hasFrames else { return }
+        }
+        guard wantsRead else { return }
         wantsRead = false
         context?.read()
-    }
-
-    /// Goes on after a wait for memory: some is free again, or this connection is favored.
-    func memoryIsFree() {
-        waitsForMemory = false
-        advance()
     }
 
     func dispatch(_ frame: ByteBuffer) {
@@ -288,6 +287,7 @@ extension KafkaConnection {
             requestBytes += request.memory
             unansweredCount += 1
             broker.memory.finished(self)
+            if loan != nil { keepLoan(untilAnswerOf: request) }
             if entry.hasLongAnswers { awaitsLongAnswer = true }
             searches.note(api)
             depth.begin(api)
@@ -326,6 +326,7 @@ extension KafkaConnection {
     ) {
         requestBytes -= request.memory
         unansweredCount -= 1
+        if loan != nil { repayLoan(of: request) }
         if KafkaRequests.hasLongAnswers(request.api.rawValue) { awaitsLongAnswer = false }
         depth.end(request.api)
         changes.end(request.api, slot: request.slot)
@@ -431,13 +432,6 @@ extension KafkaConnection {
 // MARK: Memory, and slow clients
 
 extension KafkaConnection {
-    /// The memory that a fetch may fill with its answer: a small part of what is left, so that many
-    /// clients who never read theirs leave something for the others.
-    var answerBytesMax: Int {
-        let fairMax = min(limits.answerBytesMax, broker.memory.shareMax(of: self) / 8)
-        return broker.quotas.areNone ? fairMax : min(fairMax, fetchBytesMax(of: lastClientID))
-    }
-
     /// Counts memory that an answer is about to take, or gives it back.
     func reserve(_ bytes: Int) {
         reservedBytes += bytes
@@ -449,9 +443,10 @@ extension KafkaConnection {
 
     /// Tells `ClientMemory` what this connection holds.
     func countMemory() {
-        let now =
+        let all =
             splitter.heldBytes + (next?.readableBytes ?? 0) + requestBytes + readyBytes
             + unsentBytes + reservedBytes + pipelinedBytes
+        let now = max(all - borrowedBytes, 0)
         guard now != heldBytes else { return }
         let change = now - heldBytes
         heldBytes = now

@@ -60,7 +60,7 @@ public struct KafkaFrameSplitter: Sendable {
     /// The frame that spans reads; its readable bytes are what has arrived of it.
     private var partial = ByteBuffer()
     /// The whole size of `partial`; 0 while no frame spans reads.
-    private var partialSize = 0
+    private(set) var partialSize = 0
 
     /// Makes a splitter that refuses frames above `limit` bytes.
     public init(limit: Int = KafkaFrameSplitter.frameBytesMax) {
@@ -153,6 +153,12 @@ public struct KafkaFrameSplitter: Sendable {
 
     /// The bytes that arrived and belong to no frame that was handed out.
     public var pendingBytes: Int { rest.readableBytes + partial.readableBytes }
+
+    /// The API key of the frame that spans reads; nil if there is none, or its key has not arrived.
+    var partialKey: Int16? { partial.getInteger(at: partial.readerIndex) }
+
+    /// The bytes that the frame that spans reads still lacks; 0 if there is none.
+    var missingBytes: Int { partialSize - partial.readableBytes }
 
     /// The memory that is held for the frame that spans reads.
     var capacity: Int { partial.capacity }

@@ -80,10 +80,6 @@ public enum KafkaListener {
             // NIO keeps as many receive buffers for each connection as it may read at a time. With
             // one it keeps the first, which `ReceiveBuffers` does not let grow large.
             .childChannelOption(.maxMessagesPerRead, value: 1)
-            .childChannelOption(
-                .recvAllocator,
-                value: ReceiveBuffers(bytesMax: listener.readBytesMax)
-            )
             // Writable says whether all answers are gone: `KafkaConnection` counts the others.
             .childChannelOption(
                 .writeBufferWaterMark,
@@ -94,7 +90,9 @@ public enum KafkaListener {
                     let own = brokers.first { $0.eventLoop === channel.eventLoop }
                     // Clients are served only where the broker is.
                     guard let broker = own?.value else { throw ChannelError.operationUnsupported }
-                    try broker.clients.accept(channel, for: broker, at: listener)
+                    let connection = try broker.clients.accept(channel, for: broker, at: listener)
+                    let buffers = ReceiveBuffers(for: connection)
+                    try channel.syncOptions?.setOption(.recvAllocator, value: buffers)
                 }
             }
     }

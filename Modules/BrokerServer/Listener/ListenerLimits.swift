@@ -45,6 +45,11 @@ public struct ListenerLimits: Sendable {
         return min(frameBytesMax, max(memoryMax / 4, largest) + Self.headerBytesMax)
     }
 
+    /// What is kept aside for produces that are half read: the size of the largest request.
+    ///
+    /// Where that may have more than a quarter, the heap's holes have to make room for the rest.
+    var reserveBytes: Int { min(requestBytesMax, memoryMax / 4 + Self.headerBytesMax) }
+
     /// How much of its answers a client has to take in which time, or its connection is closed.
     ///
     /// It would ask for the same again, and on a slow link never get any. So little is asked of it

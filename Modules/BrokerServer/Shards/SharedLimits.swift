@@ -13,6 +13,8 @@ public final class SharedLimits: Sendable {
     let isFavoring = Atomic(false)
     /// What that connection holds, as its event loop has said last: all others share the rest.
     let favoredBytes = Atomic(0)
+    /// The memory for produces that are half read when no other is left.
+    let produceReserve: ProduceReserve
     /// What the clients of each address held at the last ticks; empty unless memory is short.
     let bytesByAddress = Mutex<[String: Int]>([:])
     /// What the `CrowdingAddress` holds.
@@ -73,6 +75,7 @@ public final class SharedLimits: Sendable {
                 socketsMax: socketsMax
             )
         )
+        produceReserve = ProduceReserve(size: options.limits.reserveBytes)
         creations = Mutex(TopicCreations(perSecond: options.autoCreateTopicsPerSecond))
     }
 
