@@ -87,13 +87,13 @@ final class BrokerConnection: ChannelInboundHandler {
     /// The version to speak for an API; nil if there is none that both sides know.
     func version(of api: ApiKey) -> Int16? {
         if api == .apiVersions { return KafkaVersions.served(api)?.upperBound }
-        guard let own = KafkaVersions.served(api), let theirs = versions[api.rawValue] else {
-            return nil
-        }
+        guard let own = KafkaVersions.served(api), let oldest = KafkaVersions.oldestSent(api),
+            let theirs = versions[api.rawValue]
+        else { return nil }
         // Later fetches name topics by their ids.
         let newest = api == .fetch ? 12 : own.upperBound
         let best = min(newest, theirs.upperBound)
-        return best >= max(own.lowerBound, theirs.lowerBound) ? best : nil
+        return best >= max(oldest, theirs.lowerBound) ? best : nil
     }
 
     /// The version of a fetch that names topics by their ids; nil if the broker does not speak it.

@@ -76,7 +76,8 @@ public enum ApiKey: Int16, Sendable, CaseIterable {
 ///
 /// - Invariant: one coherent release, since clients infer features from the row as a whole.
 ///   ListConfigResources goes one further, since 4.0's lists only what Martlet has not. The APIs of
-///   share groups are those of Kafka 4.2.
+///   share groups are those of Kafka 4.2. Clients infer from the newest versions only, so a few
+///   that 4.0 has dropped are answered, too: see `oldestSent`.
 /// - Source: the ranges that a Kafka 4.0 broker answers.
 public enum KafkaVersions {
     /// The first number that is no Kafka broker's.
@@ -88,6 +89,18 @@ public enum KafkaVersions {
         // Below 3 it is refused when received; librdkafka takes a higher minimum for "no codecs".
         case .produce: 0...ProduceRequest.versions.upperBound
         default: served(api)
+        }
+    }
+
+    /// The oldest version that Martlet's own client may send; nil if the schema lacks the API.
+    ///
+    /// It is the oldest that Kafka 4.0 answers. Those below it are only answered, for old clients.
+    /// They lack fields that our client relies on, such as `validateOnly`.
+    public static func oldestSent(_ api: ApiKey) -> Int16? {
+        switch api {
+        case .listOffsets, .describeConfigs: 1
+        case .offsetCommit, .createTopics: 2
+        default: served(api)?.lowerBound
         }
     }
 
@@ -135,7 +148,7 @@ public enum KafkaVersions {
         case .produce, .apiVersions, .offsetDelete, .describeQuorum, .saslHandshake,
             .saslAuthenticate, .writeTxnMarkers:
             false
-        case .listOffsets, .joinGroup: version >= 2
+        case .listOffsets, .joinGroup, .createTopics: version >= 2
         case .metadata, .offsetCommit, .offsetFetch: version >= 3
         case .findCoordinator, .heartbeat, .leaveGroup, .syncGroup, .describeGroups, .listGroups:
             version >= 1

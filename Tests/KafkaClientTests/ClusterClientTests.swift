@@ -416,6 +416,18 @@ import Testing
         await lost.close()
     }
 
+    @Test func `a version that is only answered for old clients is never sent`() async throws {
+        let (broker, client) = try await Self.setUp()
+        await broker.with { state in
+            state.range = { $0 == .listOffsets ? 0...0 : KafkaVersions.advertised($0) }
+        }
+        await #expect(throws: KafkaClientError.unsupported(.listOffsets)) {
+            try await client.offset(of: PartitionName("orders", 0), at: .latest)
+        }
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `an old broker is spoken to in its own versions`() async throws {
         let (broker, client) = try await Self.setUp()
         await broker.with { state in

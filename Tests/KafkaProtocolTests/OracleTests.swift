@@ -47,7 +47,10 @@ struct OracleTests {
         _ name: String
     ) async throws {
         let type = try #require(GoldenTests.types[name])
-        let expected = Self.count * type.versions.count
+        // kio lacks the versions that Kafka 4.0 has dropped.
+        let key = try GoldenFile().messages.first { $0.name == name }?.key
+        let oldest = key.flatMap { ApiKey(rawValue: $0) }.flatMap { KafkaVersions.oldestSent($0) }
+        let expected = Self.count * type.versions.count { $0 >= oldest ?? 0 }
         let folder = try Places.makeDirectory("oracle")
         defer { Places.remove(folder) }
         _ = try await Self.oracle(["draw", name, "\(Self.count)", "\(Self.seed)", folder], folder)

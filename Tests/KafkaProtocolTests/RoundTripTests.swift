@@ -140,7 +140,8 @@ import Testing
         topic.errorMessage = String(repeating: "é", count: 20_000)
         var response = CreateTopicsResponse()
         response.topics = [topic]
-        for version in CreateTopicsResponse.versions {
+        // Version 0 has no message.
+        for version in CreateTopicsResponse.versions.dropFirst() {
             var reader = KafkaReader(Self.bytes(response, version))
             let copy = try CreateTopicsResponse(reading: &reader, version: version)
             #expect(copy.topics.first?.errorMessage?.utf8.count == 32_766, "version \(version)")

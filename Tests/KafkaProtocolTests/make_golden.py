@@ -13,6 +13,7 @@ write the same ones, or nothing is written. The records of coordinators are in n
 package: COORDINATOR_RECORDS repeats their fields from Kafka's sources, for kafka-python alone.
 REGISTRATIONS and GROUP_MESSAGES repeat those of messages that kio has and kafka-python
 lacks. EXTENSIONS are Martlet's own, which kafka-python writes alone, as it would write Kafka's.
+It also writes alone the versions in DROPPED, which kio has no longer.
 
 Lines of golden.txt:
 
@@ -45,6 +46,8 @@ HERE = pathlib.Path(__file__).resolve().parent
 SCHEMA = HERE.parent.parent / "Modules/KafkaProtocol/Schemas/messages.schema"
 BITS = {"int8": 8, "int16": 16, "int32": 32, "int64": 64}
 MASK = (1 << 64) - 1
+# Keys and versions that Kafka 4.0 has dropped, and Martlet answers for old clients.
+DROPPED = {(2, 0), (8, 1), (19, 0), (19, 1), (32, 0)}
 
 
 def record(name, versions, flexible, *fields):
@@ -562,23 +565,26 @@ def header_bytes(name, entity, version, variant):
     return agreed(f"header of {name} {version}", kio_bytes(header, values), other)
 
 
-def extension_header_bytes(name, key, version, variant):
-    """The header of a message that only Martlet has; all of these are flexible."""
+def header_without_kio(name, key, version, variant, is_flexible):
+    """The header of a message that kio lacks."""
     values = {"CorrelationId": scalar("int32", "correlationId", variant)}
+    # The version of a header that ends with tags is higher by one.
+    tags = 1 if is_flexible else 0
     if not name.endswith("Request"):
-        return kafka_python_bytes(load_json("ResponseHeader"), 1, values, compact=False)
+        return kafka_python_bytes(load_json("ResponseHeader"), tags, values, compact=False)
     is_nil = is_null("clientId", variant)
     values |= {"RequestApiKey": key, "RequestApiVersion": version,
                "ClientId": None if is_nil else scalar("string", "clientId", variant)}
-    return kafka_python_bytes(load_json("RequestHeader"), 2, values, compact=False)
+    return kafka_python_bytes(load_json("RequestHeader"), 1 + tags, values, compact=False)
 
 
 def message_bytes(json, key, version, variant):
     name = json["name"]
     values = structure(json["fields"], "", version, variant)
     other = kafka_python_bytes(json, version, values)
-    if json in EXTENSIONS:
-        return extension_header_bytes(name, key, version, variant) + other
+    if json in EXTENSIONS or (key, version) in DROPPED:
+        is_flexible = in_versions(json["flexibleVersions"], version)
+        return header_without_kio(name, key, version, variant, is_flexible) + other
     if json in COORDINATOR_RECORDS:
         return other
     entity = kio_class(name, key, version)

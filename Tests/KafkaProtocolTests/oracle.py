@@ -28,8 +28,8 @@ from kio.serial import entity_reader, entity_writer
 from kio.serial._introspect import classify_field
 
 from make_golden import (
-    BITS, SCHEMA, in_versions, kafka_json, kafka_python_names, kio_bytes, kio_class, kio_name,
-    messages)
+    BITS, DROPPED, SCHEMA, in_versions, kafka_json, kafka_python_names, kio_bytes, kio_class,
+    kio_name, messages)
 
 # Tags from here on are Martlet's own. kio reads over them and cannot write them.
 FIRST_OWN_TAG = 10_000
@@ -189,8 +189,9 @@ def draw_messages(message, count, seed, folder):
 
     source = random.Random(f"{name} {seed}")
     folder = pathlib.Path(folder)
-    write_messages(folder / "kio", source, count, range(low, high + 1), kio_messages)
-    write_messages(folder / "own", source, count, range(low, high + 1), own_messages)
+    versions = [each for each in range(low, high + 1) if (key, each) not in DROPPED]
+    write_messages(folder / "kio", source, count, versions, kio_messages)
+    write_messages(folder / "own", source, count, versions, own_messages)
 
 
 def check_messages(message, file):

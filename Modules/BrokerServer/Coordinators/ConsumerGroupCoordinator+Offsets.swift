@@ -60,6 +60,7 @@ extension ConsumerGroupCoordinator {
 
     /// What a request commits for partitions that exist.
     private func offsets(in request: OffsetCommitRequest) -> [OffsetToCommit] {
+        // Not the client's time of version 1: a wrong clock would let its offsets expire at once.
         let now = unixMilliseconds
         // Only versions 2 to 4 can name a time.
         let retention = Int64(storedTime: request.retentionTimeMs)

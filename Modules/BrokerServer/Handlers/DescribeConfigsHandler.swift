@@ -102,6 +102,7 @@ enum DescribeConfigsHandler {
         entry.value = setting.value
         entry.readOnly = setting.isReadOnly
         entry.configSource = setting.source.rawValue
+        entry.isDefault = setting.source == .defaultValue
         entry.configType = setting.kind.rawValue
         if body.includeDocumentation { entry.documentation = setting.documentation }
         if body.includeSynonyms {

@@ -23,7 +23,7 @@ enum ListOffsetsHandler {
         /// The first version of the request that knows it.
         var firstVersion: Int16 {
             switch self {
-            case .latest, .earliest: 1
+            case .latest, .earliest: 0
             case .maxTimestamp: 7
             case .earliestLocal: 8
             case .latestTiered: 9
@@ -38,6 +38,8 @@ enum ListOffsetsHandler {
     }
 
     typealias Wanted = ListOffsetsRequest.ListOffsetsTopic.ListOffsetsPartition
+    private typealias Topic = ListOffsetsResponse.ListOffsetsTopicResponse
+    private typealias Answer = Topic.ListOffsetsPartitionResponse
 
     static func handle(
         _ broker: Broker,
@@ -48,7 +50,7 @@ enum ListOffsetsHandler {
         let body = try ListOffsetsRequest(reading: &reader, version: version)
         request.connection.expectNewPartitions()
         let count = body.topics.reduce(0) { $0 + $1.partitions.count }
-        let pending = PendingAnswers<Finding>(count: count) { answer(request, body, $0) }
+        let pending = PendingAnswers<Answer>(count: count) { answer(request, body, $0) }
         let readsCommitted = body.isolationLevel == 1
         let address = request.connection.peer
         var place = 0
@@ -61,7 +63,7 @@ enum ListOffsetsHandler {
                 // Kafka refuses a partition that is named twice, too.
                 guard isVisible, named.isNew(name, wanted.partitionIndex) else {
                     let error: KafkaError = isVisible ? .invalidRequest : .topicAuthorizationFailed
-                    pending.settle(settled, .failed(error))
+                    pending.settle(settled, written(.failed(error), for: wanted))
                     place += 1
                     continue
                 }
@@ -72,9 +74,13 @@ enum ListOffsetsHandler {
                     { broker, partition, answer in
                         guard let partition else {
                             let error = broker.absenceError(name, wanted.partitionIndex)
-                            return answer(.failed(error))
+                            return answer(written(.failed(error), for: wanted))
                         }
-                        takeTurn(for: wanted, of: address, broker, answer) { found in
+                        let tell = { (finding: Finding) in
+                            let start = version == 0 ? partition.logStartOffset : nil
+                            answer(written(finding, for: wanted, oldStyleFrom: start))
+                        }
+                        takeTurn(for: wanted, of: address, broker, tell) { found in
                             look(up: wanted, in: partition, version, readsCommitted, found)
                         }
                     },
@@ -132,7 +138,14 @@ enum ListOffsetsHandler {
             answer(finding)
         }
         guard wanted.timestamp < 0 else {
-            return findByTime(wanted.timestamp, partition, answerStable)
+            guard version == 0 else { return findByTime(wanted.timestamp, partition, answerStable) }
+            // Version 0 tells where to begin, and that is the end if all records are older. It is
+            // noted before the search, so that records which come meanwhile are not skipped.
+            let end = partition.highWatermark.rawValue
+            return findByTime(wanted.timestamp, partition) { finding in
+                guard case .found(-1, _, _) = finding else { return answer(finding) }
+                answer(.found(end, -1, -1))
+            }
         }
         guard let special = Special(rawValue: wanted.timestamp), version >= special.firstVersion
         else { return answer(.failed(.unsupportedVersion)) }
@@ -310,30 +323,42 @@ enum ListOffsetsHandler {
         return nil
     }
 
-    private typealias Topic = ListOffsetsResponse.ListOffsetsTopicResponse
+    /// A finding as it stands in the response.
+    ///
+    /// - Parameter start: the log's first offset, for version 0. In that version Kafka lists where
+    ///   segments begin, from the newest one that is wanted down to the first. Here the list has
+    ///   only what was found, and the start.
+    private static func written(
+        _ finding: Finding,
+        for wanted: Wanted,
+        oldStyleFrom start: Offset? = nil
+    ) -> Answer {
+        var answer = Answer()
+        answer.partitionIndex = wanted.partitionIndex
+        switch finding {
+        case .found(let offset, let timestamp, let epoch):
+            answer.offset = offset
+            answer.timestamp = timestamp
+            answer.leaderEpoch = epoch
+            guard let start = start?.rawValue, wanted.maxNumOffsets > 0 else { break }
+            let hasTwo = wanted.maxNumOffsets > 1 && start < offset
+            answer.oldStyleOffsets = hasTwo ? [offset, start] : [offset]
+        case .failed(let error): answer.errorCode = error.rawValue
+        }
+        return answer
+    }
 
     private static func answer(
         _ request: KafkaRequest,
         _ body: ListOffsetsRequest,
-        _ findings: [Finding]
+        _ partitions: [Answer]
     ) {
-        var rest = findings[...]
+        var rest = partitions[...]
         var response = ListOffsetsResponse()
         response.topics = body.topics.map { topic in
             var answers = Topic()
             answers.name = topic.name
-            answers.partitions = topic.partitions.map { wanted in
-                var answer = Topic.ListOffsetsPartitionResponse()
-                answer.partitionIndex = wanted.partitionIndex
-                switch rest.removeFirst() {
-                case .found(let offset, let timestamp, let epoch):
-                    answer.offset = offset
-                    answer.timestamp = timestamp
-                    answer.leaderEpoch = epoch
-                case .failed(let error): answer.errorCode = error.rawValue
-                }
-                return answer
-            }
+            answers.partitions = topic.partitions.map { _ in rest.removeFirst() }
             return answers
         }
         request.answer { response.write(to: &$0, version: request.version) }

@@ -2,16 +2,16 @@
 // swift-format-ignore-file
 public import Model
 
-/// Kafka's CreateTopicsRequest, key 19, versions 2 to 7.
+/// Kafka's CreateTopicsRequest, key 19, versions 0 to 7.
 public struct CreateTopicsRequest: KafkaMessage {
     /// The versions that can be read and written.
-    public static let versions: ClosedRange<Int16> = 2...7
+    public static let versions: ClosedRange<Int16> = 0...7
 
     /// `topics`, in all versions.
     public var topics: [CreatableTopic] = []
     /// `timeoutMs`, in all versions.
     public var timeoutMs: Int32 = 60000
-    /// `validateOnly`, in all versions.
+    /// `validateOnly`, in versions 1 to 7.
     public var validateOnly: Bool = false
 
     /// All fields at their defaults.
@@ -22,7 +22,9 @@ public struct CreateTopicsRequest: KafkaMessage {
         let flexible = version >= 5
         topics = try reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try CreatableTopic(reading: &inner, version: version) }
         timeoutMs = try reader.readInteger(as: Int32.self)
-        validateOnly = try reader.readBool()
+        if version >= 1 {
+            validateOnly = try reader.readBool()
+        }
         if flexible { try reader.skipTaggedFields() }
     }
 
@@ -31,7 +33,9 @@ public struct CreateTopicsRequest: KafkaMessage {
         let flexible = version >= 5
         writer.writeArray(topics, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
         writer.writeInteger(timeoutMs)
-        writer.writeBool(validateOnly)
+        if version >= 1 {
+            writer.writeBool(validateOnly)
+        }
         if flexible { writer.writeUnsignedVarint(0) }
     }
 
@@ -129,12 +133,12 @@ public struct CreateTopicsRequest: KafkaMessage {
     }
 }
 
-/// Kafka's CreateTopicsResponse, key 19, versions 2 to 7.
+/// Kafka's CreateTopicsResponse, key 19, versions 0 to 7.
 public struct CreateTopicsResponse: KafkaMessage {
     /// The versions that can be read and written.
-    public static let versions: ClosedRange<Int16> = 2...7
+    public static let versions: ClosedRange<Int16> = 0...7
 
-    /// `throttleTimeMs`, in all versions.
+    /// `throttleTimeMs`, in versions 2 to 7.
     public var throttleTimeMs: Int32 = 0
     /// `topics`, in all versions.
     public var topics: [CreatableTopicResult] = []
@@ -145,7 +149,9 @@ public struct CreateTopicsResponse: KafkaMessage {
     /// Reads the fields of a version; the version must be in range.
     public init(reading reader: inout KafkaReader, version: Int16) throws(KafkaCodecError) {
         let flexible = version >= 5
-        throttleTimeMs = try reader.readInteger(as: Int32.self)
+        if version >= 2 {
+            throttleTimeMs = try reader.readInteger(as: Int32.self)
+        }
         topics = try reader.readArray(flexible: flexible) { (inner: inout KafkaReader) throws(KafkaCodecError) in try CreatableTopicResult(reading: &inner, version: version) }
         if flexible { try reader.skipTaggedFields() }
     }
@@ -153,7 +159,9 @@ public struct CreateTopicsResponse: KafkaMessage {
     /// Writes the fields of a version; the version must be in range.
     public func write(to writer: inout KafkaWriter, version: Int16) {
         let flexible = version >= 5
-        writer.writeInteger(throttleTimeMs)
+        if version >= 2 {
+            writer.writeInteger(throttleTimeMs)
+        }
         writer.writeArray(topics, flexible: flexible) { inner, item in item.write(to: &inner, version: version) }
         if flexible { writer.writeUnsignedVarint(0) }
     }
@@ -166,7 +174,7 @@ public struct CreateTopicsResponse: KafkaMessage {
         public var topicId: UniqueID = .zero
         /// `errorCode`, in all versions.
         public var errorCode: Int16 = 0
-        /// `errorMessage`, in all versions.
+        /// `errorMessage`, in versions 1 to 7.
         public var errorMessage: String? = nil
         /// `topicConfigErrorCode`, in versions 5 to 7.
         public var topicConfigErrorCode: Int16 = 0
@@ -188,7 +196,9 @@ public struct CreateTopicsResponse: KafkaMessage {
                 topicId = try reader.readUUID()
             }
             errorCode = try reader.readInteger(as: Int16.self)
-            errorMessage = try reader.readNullableString(flexible: flexible)
+            if version >= 1 {
+                errorMessage = try reader.readNullableString(flexible: flexible)
+            }
             if version >= 5 {
                 numPartitions = try reader.readInteger(as: Int32.self)
             }
@@ -220,7 +230,9 @@ public struct CreateTopicsResponse: KafkaMessage {
                 writer.writeUUID(topicId)
             }
             writer.writeError(errorCode)
-            writer.writeErrorMessage(errorMessage, flexible: flexible)
+            if version >= 1 {
+                writer.writeErrorMessage(errorMessage, flexible: flexible)
+            }
             if version >= 5 {
                 writer.writeInteger(numPartitions)
             }

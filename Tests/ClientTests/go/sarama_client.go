@@ -36,8 +36,6 @@ func settings() *sarama.Config {
 	config.Producer.RequiredAcks = sarama.WaitForAll
 	config.Producer.Return.Successes = true
 	config.Consumer.Offsets.Initial = sarama.OffsetOldest
-	// Without a retention this release commits with version 1, which Kafka 4.0 refuses, too.
-	config.Consumer.Offsets.Retention = 24 * time.Hour
 	return config
 }
 
@@ -46,10 +44,12 @@ func create(brokers []string, topic string, partitions int32) {
 	check(err)
 	check(admin.CreateTopic(
 		topic, &sarama.TopicDetail{NumPartitions: partitions, ReplicationFactor: 3}, false))
+	// This asks with version 0 of DescribeConfigs, which Kafka 4.0 has dropped.
+	_, err = admin.ListTopics()
+	check(err)
 	check(admin.Close())
 	client, err := sarama.NewClient(brokers, settings())
 	check(err)
-	// The library's ListTopics asks for version 0 of DescribeConfigs, which Kafka 4.0 refuses, too.
 	found, err := client.Partitions(topic)
 	check(err)
 	expect(len(found) == int(partitions), "the topic has %d partitions", len(found))
@@ -131,6 +131,7 @@ func group(brokers []string, topic string) {
 	for _, block := range offsets.Blocks[topic] {
 		sum += block.Offset
 	}
+	// They were committed with version 1 of OffsetCommit, which Kafka 4.0 has dropped.
 	expect(sum == count, "%d records are committed, wanted %d", sum, count)
 	check(admin.DeleteTopic(topic))
 	check(admin.Close())
