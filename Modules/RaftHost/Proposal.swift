@@ -4,6 +4,8 @@ import NIOCore
 /// When a proposal is answered: Kafka's `acks`.
 public enum Acknowledgement: Sendable {
     /// When the leader's log has it on stable storage (`acks=1` and `acks=0`).
+    ///
+    /// While the tail cache is overfull, it also waits for the commit, for 20 seconds at most.
     case durable
     /// When it is committed: on stable storage on a majority (`acks=all`).
     case committed
@@ -54,6 +56,8 @@ struct PendingProposal {
     let baseOffset: Offset
     let acknowledgement: Acknowledgement
     let proposed: NIODeadline
+    /// The manager's tick at that time.
+    let tick: UInt64
     let proposer: Proposer
 
     var done: ProposalOutcome { .done(baseOffset: baseOffset, index: index, term: term) }

@@ -110,6 +110,7 @@ extension Replica {
             baseOffset: baseOffset,
             acknowledgement: acknowledgement,
             proposed: .now(),
+            tick: manager.ticks,
             proposer: proposer
         )
         if !isDirty { manager.markDirty(self) }
@@ -138,13 +139,13 @@ extension Replica {
         while let first = pending.first {
             let reached =
                 switch first.acknowledgement {
-                case .durable: first.index <= durable
+                case .durable: first.index <= durable && !waitsForMemory(first)
                 case .committed, .copied: first.index <= applied
                 }
             guard reached else { return }
             pending.removeFirst()
             switch first.acknowledgement {
-            case .durable: break
+            case .durable: if isLate(first) { lateIndex = first.index }
             case .copied(let count) where !isHeld(first.index, by: count):
                 copying.append(first)
                 continue
@@ -178,9 +179,42 @@ extension Replica {
         let failed = Array(copying) + Array(pending)
         copying = []
         pending = []
+        lateIndex = 0
         for proposal in failed { tell(proposal.proposer, .notLeader(core.leader)) }
         let lost = barriers
         barriers = []
         for barrier in lost { barrier.completion(false) }
+    }
+}
+
+// MARK: Memory
+
+// An entry stays in memory until it is committed. The limit on that in the core is for one group,
+// and a daemon may lead thousands.
+extension Replica {
+    /// After so many ticks a proposal is late: 20 seconds.
+    ///
+    /// Clients usually wait 30 seconds for an answer, and a broker counts the memory of a request
+    /// for at least that long.
+    private static let lateTicks: UInt64 = 200
+
+    private func isLate(_ proposal: PendingProposal) -> Bool {
+        manager.ticks >= proposal.tick + Self.lateTicks
+    }
+
+    /// Whether a proposal that needs no commit waits for it all the same.
+    ///
+    /// That slows down a proposer who is faster than the followers.
+    private func waitsForMemory(_ proposal: PendingProposal) -> Bool {
+        proposal.index > core.commit && !isLate(proposal) && log.isTailCacheOverfull()
+    }
+
+    /// Whether clients' records have to be refused, because the tail cache is overfull and an entry
+    /// of this leader has waited 20 seconds for its commit.
+    ///
+    /// Proposers do not wait for ever, so to let them wait is no limit for such a group.
+    public func isTooSlowForMemory() -> Bool {
+        let hasLateEntry = lateIndex > core.commit || pending.first.map(isLate) ?? false
+        return hasLateEntry && log.isTailCacheOverfull()
     }
 }

@@ -50,6 +50,8 @@ public final class Replica {
     /// What its manager keeps for the data directory that holds the log.
     unowned let storage: StorageDirectory
     var pending: Deque<PendingProposal> = []
+    /// The last entry whose proposer was answered late, perhaps before its commit; 0 if none.
+    var lateIndex: LogIndex = 0
     /// The functions that wait for the end of a proposal, by number.
     var completions: [UInt64: (ProposalOutcome) -> Void] = [:]
     var nextCompletion: UInt64 = 0

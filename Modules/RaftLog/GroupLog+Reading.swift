@@ -46,6 +46,10 @@ extension GroupLog: LogStorage {
     /// Whether an entry's payload is among those that have not left memory yet.
     public func isInMemory(_ index: LogIndex) -> Bool { index >= tail.firstPayload }
 
+    /// Whether the logs of this event loop together keep far more payloads in memory than their
+    /// part of ``RaftLogOptions/tailCacheBytes``, because these are not applied yet.
+    public func isTailCacheOverfull() -> Bool { tails.isOverfull() }
+
     /// One entry from memory; if it is not there it is wanted, as by `entries`.
     public func entry(at index: LogIndex) throws(LogStorageError) -> Entry {
         if index >= tail.firstPayload, let entry = tail.raftEntry(at: index) { return entry }

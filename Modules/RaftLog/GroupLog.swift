@@ -74,7 +74,7 @@ public final class GroupLog {
     /// What ``PublishedBeginning/count`` was when the log looked for a new beginning of its own.
     private var beginningsSeen = UInt64.max
     let store: GroupStore
-    private var tails: TailCache
+    private(set) var tails: TailCache
     private let link = TailLink()
     private let placement: EntryPlacement
 

@@ -93,6 +93,16 @@ final class TailCache: @unchecked Sendable {
         droppedBytes = 0
     }
 
+    /// Whether payloads that cannot be dropped yet take a quarter more than the budget.
+    ///
+    /// A small budget may be exceeded by 1 MiB. What can be dropped goes first.
+    func isOverfull() -> Bool {
+        let limit = bytesMax + max(bytesMax / 4, 1 << 20)
+        guard bytes > limit else { return false }
+        evict()
+        return bytes > limit
+    }
+
     /// So many groups are looked at for an entry.
     static let looksMax = 8
 

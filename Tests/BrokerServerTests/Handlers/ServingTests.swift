@@ -1,6 +1,7 @@
 import KafkaProtocol
 import Model
 import NIOCore
+import NIOEmbedded
 import RaftHost
 import RecordBatch
 import Telemetry
@@ -104,6 +105,33 @@ import Testing
         for sequence in Int32(1)..<4 { #expect(try errorCodes(of: sequence) == [0]) }
         // A gap of its own is one.
         #expect(try errorCodes(of: 9) == [45])
+    }
+
+    @Test func `a partition that commits nothing refuses batches while the memory is full`() throws
+    {
+        let manual = try ManualBroker(tailCacheBytes: 1 << 10)
+        manual.createTopic("t")
+        let channel = try manual.connect()
+        // Time goes by, and the disk does nothing.
+        func produce(bytes: Int, ticks: Int) {
+            let batch = testBatch([String(repeating: "x", count: bytes)])
+            var request = Self.produceRequest("t", 0, batch, acks: 1)
+            request.timeoutMs = 600_000
+            manual.receive(TestClient.frame(.produce, 9, request), on: channel)
+            for _ in 0..<ticks { manual.loop.advanceTime(by: .milliseconds(100)) }
+        }
+        func errorCodes() throws -> [Int16] {
+            manual.settle()
+            let topics = try manual.produced(on: channel).flatMap(\.responses)
+            return topics.flatMap(\.partitionResponses).map(\.errorCode)
+        }
+        // Larger batches would be inspected on a real thread, which this clock does not wait for.
+        for _ in 0..<6 { produce(bytes: 200_000, ticks: 1) }
+        produce(bytes: 1, ticks: 210)
+        produce(bytes: 1, ticks: 1)
+        #expect(try errorCodes() == Array(repeating: 0, count: 7) + [19])
+        produce(bytes: 1, ticks: 1)
+        #expect(try errorCodes() == [0])
     }
 
     @Test(arguments: [1, 3])

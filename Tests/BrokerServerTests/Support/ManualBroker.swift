@@ -27,6 +27,7 @@ final class ManualBroker {
         cluster: ClusterMetadata? = nil,
         brokers: (any BrokerAccess)? = nil,
         host: RaftHostOptions = RaftHostOptions(),
+        tailCacheBytes: Int = RaftLogOptions().tailCacheBytes,
         options change: (inout BrokerOptions) -> Void = { _ in }
     ) throws {
         var random = SystemRandomNumberGenerator()
@@ -34,6 +35,7 @@ final class ManualBroker {
         var logOptions = RaftLogOptions()
         // To fill files of the usual size in memory would take seconds in each test.
         logOptions.walFileBytes = 4 << 20
+        logOptions.tailCacheBytes = tailCacheBytes
         for files in disks {
             if try files.kind(of: "/data") == nil { try files.makeDirectory("/data") }
             let (directory, found) = try LogDirectory.open(
