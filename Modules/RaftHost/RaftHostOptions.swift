@@ -14,6 +14,10 @@ public struct RaftHostOptions: Sendable {
     public var inflightMessagesMax = 64
     /// A leader sends at most about so many unanswered bytes to one replica; 8 MiB.
     public var inflightBytesMax = 8 << 20
+    /// All leaders together send at most about so many unanswered bytes to one daemon; 64 MiB.
+    ///
+    /// Each shard has an equal part. Each group may send one entry beyond its part of that.
+    public var peerInflightBytesMax = 64 << 20
     /// A leader refuses proposals while so many bytes are uncommitted; 64 MiB.
     public var uncommittedBytesMax = 64 << 20
     /// A snapshot is taken after so many applied entries, if the state machine gives one; 10,000.

@@ -33,12 +33,16 @@ extension RaftManager {
             leaveSlowDisk(replica)
             tickFailedRead(of: replica)
             if !replica.copying.isEmpty { replica.answerCopied() }
+            if replica.core.role == .leader {
+                replica.node.limitWindows { peerWindows.count($1, at: $0.owner) }
+            }
             if replica.retriesReads {
                 replica.retriesReads = false
                 replica.node.entriesFetched()
             }
             if replica.node.hasReady { markDirty(replica) }
         }
+        peerWindows.endTick()
         answerPostponedQuestions()
         sendHeartbeats()
         tickCatchUps()

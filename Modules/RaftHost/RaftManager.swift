@@ -51,6 +51,8 @@ public final class RaftManager {
     /// What the groups' cores borrow.
     let spare = SpareMemory()
     private var hasFailed = false
+    /// How much the leaders may send ahead to each daemon.
+    var peerWindows: PeerWindows
     /// Reads for replicas that lag far behind.
     var catchUps: CatchUpQueue
     /// How much of their budget they may use, as of the last tick.
@@ -135,6 +137,7 @@ public final class RaftManager {
         }
         self.options = options
         self.shard = shard
+        self.peerWindows = PeerWindows(budget: options.peerInflightBytesMax / shard.map.count)
         self.metrics = metrics
         self.gauges = ManagerGauges(metrics)
         self.random = random

@@ -156,6 +156,7 @@ final class SimulatedHost {
         options.snapshotEntries = mix.snapshotEntries
         options.inflightMessagesMax = mix.inflightMessages
         options.messageBytesMax = mix.messageBytes
+        options.peerInflightBytesMax = mix.inflightMessages * mix.messageBytes
         options.catchUpBytesPerSecond = 256 << 10
         managers = RaftShard.all(shards).map { shard in
             let manager = RaftManager(

@@ -41,8 +41,9 @@ extension RaftNode {
         var entries = EntryList()
         // With a full window an empty append still finds out whether the others got lost.
         if tracker.peers[place].state != .replicate || !tracker.peers[place].inflights.isFull {
+            let bytesMax = min(config.maxBytesPerMessage, tracker.peers[place].inflights.window)
             do {
-                entries = try log.entries(from: next, bytesMax: config.maxBytesPerMessage)
+                entries = try log.entries(from: next, bytesMax: bytesMax)
             } catch .temporarilyUnavailable {
                 tracker.peers[place].isWaitingForEntries = true
                 return false
@@ -106,6 +107,18 @@ extension RaftNode {
         for place in tracker.peers.indices where tracker.peers[place].isWaitingForEntries {
             tracker.peers[place].isWaitingForEntries = false
             while maybeSendAppend(place, evenIfEmpty: false) {}
+        }
+    }
+
+    /// Limits the unanswered bytes of each other member further than the configuration does.
+    ///
+    /// So a host can divide one budget among many groups. A message always carries one entry.
+    /// - Parameter window: gets a member and its unanswered bytes, and gives its limit, at least 1.
+    public mutating func limitWindows(_ window: (NodeID, _ bytes: Int) -> Int) {
+        for place in tracker.peers.indices where tracker.peers[place].id != id {
+            let limit = window(tracker.peers[place].id, tracker.peers[place].inflights.bytes)
+            precondition(limit >= 1, "with a window of \(limit) bytes nothing could be sent")
+            tracker.peers[place].inflights.window = limit
         }
     }
 

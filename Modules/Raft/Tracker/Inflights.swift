@@ -20,6 +20,8 @@ package struct Inflights: Sendable {
     package private(set) var count = 0
     /// How many bytes are unanswered.
     package private(set) var bytes = 0
+    /// A second limit in bytes, which the host may change at any time; at least 1.
+    package var window = Int.max
 
     /// Limits the ring; 0 bytes stand for no limit.
     package init(countMax: Int, bytesMax: Int) {
@@ -28,7 +30,9 @@ package struct Inflights: Sendable {
     }
 
     /// Whether no more may be sent; the last message may have gone over the limit in bytes.
-    package var isFull: Bool { count == countMax || (bytesMax != 0 && bytes >= bytesMax) }
+    package var isFull: Bool {
+        count == countMax || (bytesMax != 0 && bytes >= bytesMax) || bytes >= window
+    }
 
     /// Notes a message by its last entry.
     package mutating func add(_ last: LogIndex, bytes: Int) {
