@@ -9,16 +9,29 @@ import Synchronization
 /// that clients call from take turns: one with thousands of connections keeps up only itself.
 /// Very many short records cost as much as a handshake, and can be made to wait here, too.
 ///
+/// A handshake needs several turns, and fails if it is not done in time. So those that have begun
+/// go before new ones, and new ones that have little time left go last. Otherwise a large crowd
+/// would use all turns for handshakes that fail, and come back for ever.
+///
 /// - Thread: the event loop.
 public final class TLSHandshakeQueue {
+    /// How many turns after its first one a handshake gets before new ones.
+    ///
+    /// No more of these turns follow each other, so that new handshakes never stop.
+    static let earlyTurnsMax = 4
+    /// A connection that is so old at its first turn is late: it has used half of its time.
+    static let lateAge = TimeAmount.seconds(5)
+
     let recordsMax: Int?
     let times: DecryptionTimes
     private let eventLoop: any EventLoop
     private let catchUpMax: TimeAmount
     private let now: () -> NIODeadline
-    private var waiting: [String: [TLSTurnHandler]] = [:]
-    /// The addresses with waiting handshakes; the first one is next.
-    private var turns: [String] = []
+    /// Handshakes that have begun.
+    private var early = TurnsByAddress()
+    private var earlyTurnsInRow = 0
+    private var usual = TurnsByAddress()
+    private var late: [TLSTurnHandler] = []
     /// The loop is left to others until then.
     private var restEnd = NIODeadline.uptimeNanoseconds(0)
     private var isScheduled = false
@@ -45,15 +58,16 @@ public final class TLSHandshakeQueue {
     }
 
     /// How many handshakes wait for their turn.
-    public private(set) var count = 0
+    public var count: Int { early.count + usual.count + late.count }
 
     /// Lets a connection go on with its handshake, at once if nobody else is to come first.
     func wait(_ connection: TLSTurnHandler) {
-        guard turns.isEmpty, now() >= restEnd else {
-            let address = connection.address
-            if waiting[address] == nil { turns.append(address) }
-            waiting[address, default: []].append(connection)
-            count += 1
+        guard count == 0, now() >= restEnd else {
+            if !connection.isOver, (1...Self.earlyTurnsMax).contains(connection.turnCount) {
+                early.append(connection)
+            } else {
+                usual.append(connection)
+            }
             return schedule()
         }
         work(for: connection)
@@ -68,7 +82,7 @@ public final class TLSHandshakeQueue {
     }
 
     private func schedule() {
-        guard !isScheduled, !turns.isEmpty else { return }
+        guard !isScheduled, count > 0 else { return }
         isScheduled = true
         let bound = NIOLoopBound(self, eventLoop: eventLoop)
         // The loop looks at its sockets only when no task is due, so the pause is never zero.
@@ -81,17 +95,55 @@ public final class TLSHandshakeQueue {
         isScheduled = false
         let start = now()
         let end = start + min(start - due, catchUpMax)
-        while let address = turns.first {
-            turns.removeFirst()
-            guard let connection = takeFirst(of: address) else { continue }
+        while let connection = takeNext() {
             work(for: connection)
             if now() >= end { break }
         }
         schedule()
     }
 
+    private func takeNext() -> TLSTurnHandler? {
+        // At each turn, since late ones may get no turn for a long time.
+        late.removeFirst(late.firstIndex(where: \.isOpen) ?? late.count)
+        if earlyTurnsInRow < Self.earlyTurnsMax, let connection = early.takeFirst() {
+            earlyTurnsInRow += 1
+            return connection
+        }
+        earlyTurnsInRow = 0
+        while let connection = usual.takeFirst() {
+            let isLate =
+                connection.turnCount == 0 && connection.start + Self.lateAge < eventLoop.now
+            guard isLate else { return connection }
+            late.append(connection)
+        }
+        return late.isEmpty ? early.takeFirst() : late.removeFirst()
+    }
+}
+
+/// Connections that wait; their addresses take turns.
+private struct TurnsByAddress {
+    private var waiting: [String: [TLSTurnHandler]] = [:]
+    /// The addresses with waiting connections; the first one is next.
+    private var turns: [String] = []
+    private(set) var count = 0
+
+    mutating func append(_ connection: TLSTurnHandler) {
+        let address = connection.address
+        if waiting[address] == nil { turns.append(address) }
+        waiting[address, default: []].append(connection)
+        count += 1
+    }
+
+    mutating func takeFirst() -> TLSTurnHandler? {
+        while !turns.isEmpty {
+            let address = turns.removeFirst()
+            if let connection = takeFirst(of: address) { return connection }
+        }
+        return nil
+    }
+
     /// The next connection of an address; those who have gone meanwhile take no time.
-    private func takeFirst(of address: String) -> TLSTurnHandler? {
+    private mutating func takeFirst(of address: String) -> TLSTurnHandler? {
         guard var own = waiting.removeValue(forKey: address) else { return nil }
         let place = own.firstIndex(where: \.isOpen)
         let first = place.map { own[$0] }

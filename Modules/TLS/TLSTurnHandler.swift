@@ -15,6 +15,10 @@ final class TLSTurnHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private var records = RecordCounter()
     /// Whether the handshake is done.
     var isOver = false
+    /// How many turns it has had.
+    private(set) var turnCount = 0
+    /// When the connection was made, by the clock of its event loop.
+    private(set) var start = NIODeadline.distantPast
 
     init(_ queue: TLSHandshakeQueue) { self.queue = queue }
 
@@ -23,7 +27,10 @@ final class TLSTurnHandler: ChannelDuplexHandler, RemovableChannelHandler {
     /// From where the client calls, without its port; it is kept, since a closed socket has none.
     private(set) lazy var address = context?.channel.remoteAddress?.callerAddress ?? ""
 
-    func handlerAdded(context: ChannelHandlerContext) { self.context = context }
+    func handlerAdded(context: ChannelHandlerContext) {
+        self.context = context
+        start = context.eventLoop.now
+    }
 
     func handlerRemoved(context: ChannelHandlerContext) { self.context = nil }
 
@@ -85,6 +92,7 @@ final class TLSTurnHandler: ChannelDuplexHandler, RemovableChannelHandler {
     func goOn() {
         guard let context else { return }
         isWaiting = false
+        turnCount += 1
         let bytes = held
         held = []
         for data in bytes { context.fireChannelRead(data) }
