@@ -37,6 +37,8 @@ final class PendingFetch: WaitingFetch {
     private var bytes = 0
     /// The part of these bytes that was read from disk.
     private var coldBytes = 0
+    /// What is counted for the read from disk that is under way.
+    private var reservedBytes = 0
     /// The place of the first partition with data, if these are only on disk.
     private var coldFirst: Int?
     /// When it began to read committed records from disk.
@@ -49,6 +51,8 @@ final class PendingFetch: WaitingFetch {
     /// A full answer nearly always has some bytes left. Without this limit, a whole batch of each
     /// further partition would be read only to find that it does not fit.
     static let wastedReadsMax = 3
+    /// No batch is expected to be larger: one huge batch must not make all reads count as much.
+    private static let expectedBatchBytesMax = 1 << 20
 
     init(
         _ broker: Broker,
@@ -291,7 +295,7 @@ extension PendingFetch {
         if let connection { connection.reserve(bytes) } else { broker.memory.change(by: bytes) }
     }
 
-    /// Whether a first batch cannot be kept that is larger than what was reserved for it.
+    /// Whether a first batch cannot be kept that is larger than the room for it.
     private var lacksMemory: Bool {
         if let connection { return broker.memory.refusesLongAnswer(to: connection) }
         return broker.memory.isFarOverBudget && broker.memory.held > limits.heldMax
@@ -316,10 +320,13 @@ extension PendingFetch {
         let taken = place == coldFirst ? 0 : bytes
         let room = min(items[place].bytesMax, bytesMax - taken)
         guard room > 0 || taken == 0 else { return answer() }
-        reserve(room)
+        // The first batch is read whole, however little room there is. If only the room counted,
+        // a crowd of consumers would begin reads for many times the memory.
+        reservedBytes = max(room, min(partition.coldBatchBytes, Self.expectedBatchBytesMax))
+        reserve(reservedBytes)
         if partition.leadership.isLeader {
             partition.readingFetches[ObjectIdentifier(self)] = { [weak self] in
-                self?.abandonRead(place, room: room)
+                self?.abandonRead(place)
             }
         }
         partition.readColdRecords(
@@ -334,10 +341,10 @@ extension PendingFetch {
     }
 
     /// Sends the client to the new leader; otherwise it would wait here until it times out.
-    private func abandonRead(_ place: Int, room: Int) {
+    private func abandonRead(_ place: Int) {
         hasAbandonedRead = true
         items[place].error = .notLeaderOrFollower
-        reserve(-room)
+        reserve(-reservedBytes)
         answer()
     }
 
@@ -364,7 +371,7 @@ extension PendingFetch {
         }
         bytes += taken
         coldBytes += taken
-        reserve(taken - room)
+        reserve(taken - reservedBytes)
         items[place].isCold = false
         if place == coldFirst, taken > 0 { dropBatches(behind: place, toFit: bytesMax) }
         // Without a budget, the reads of many fetches could keep the loop from its sockets.

@@ -116,9 +116,11 @@ extension Partition {
         let all = { @Sendable (batches: ByteBuffer) in batches }
         readCold(from: offset, bytesMax: bytesMax, readsCommitted: readsCommitted, all) { first in
             let end = readsCommitted ? self.lastStableOffset : self.highWatermark
-            guard case .success(let batch) = first, batch.readableBytes == RecordBatchHeader.size,
+            guard case .success(let batch) = first,
                 let header = batch.withUnsafeReadableBytes({ RecordBatchHeader($0) })
             else { return completion(first) }
+            self.coldBatchBytes = header.batchSize
+            guard batch.readableBytes == RecordBatchHeader.size else { return completion(first) }
             let next = Offset(header.lastOffset.rawValue + 1)
             guard next < end else { return completion(first) }
             self.readCold(from: next, bytesMax: bytesMax, readsCommitted: readsCommitted, all) {

@@ -89,4 +89,44 @@ import Testing
         #expect(values.isEmpty)
         try await broker.stop()
     }
+
+    @Test func `a read from disk counts a whole batch, however little room it has`() async throws {
+        let first = try await TestBroker.start()
+        try await first.createTopic("old")
+        let writer = try await first.client()
+        let long = String(repeating: "x", count: 1_000)
+        for value in [long, "a", "a", "a", "a", "a"] {
+            _ = try await ServingTests.produce(writer, "old", testBatch([value]))
+        }
+        try await first.stop()
+        let broker = try await TestBroker.start(after: first)
+        await broker.waitForLeaders(of: "old")
+        let client = try await broker.client()
+        let request = ServingTests.fetchRequest("old", 0, bytesMax: 1)
+        // From this read the partition knows how large its batches are.
+        _ = try await client.call(.fetch, 12, request, FetchResponse.self)
+
+        // The next fetch is held back, so that the test can look while its read is under way.
+        try await broker.reference.run { $0.memory.change(by: 1 << 30) }
+        let waiting = client.send(TestClient.frame(.fetch, 12, request))
+        try await eventually {
+            try await broker.reference.run {
+                $0.clients.connections.values.contains { $0.next != nil }
+            }
+        }
+        let reserved = try await broker.reference.run { broker -> Int in
+            broker.memory.change(by: -(1 << 30))
+            let connection = broker.clients.connections.values.first { $0.next != nil }
+            guard let connection, let frame = connection.next.take() else { return 0 }
+            connection.dispatch(frame)
+            return connection.reservedBytes
+        }
+        #expect(reserved > 1_000)
+        let answer = try TestClient.decode(try await waiting.get(), .fetch, 12, FetchResponse.self)
+        #expect(testValues(answer.responses.first?.partitions.first?.records) == [long])
+        try await eventually("all memory is given back") {
+            try await broker.reference.run { $0.memory.held == 0 }
+        }
+        try await broker.stop()
+    }
 }
