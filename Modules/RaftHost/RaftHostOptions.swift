@@ -16,7 +16,7 @@ public struct RaftHostOptions: Sendable {
     public var inflightBytesMax = 8 << 20
     /// All leaders together send at most about so many unanswered bytes to one daemon; 64 MiB.
     ///
-    /// Each shard has an equal part. Each group may send one entry beyond its part of that.
+    /// Each shard has an equal part, which its groups share. Each group may send one entry more.
     public var peerInflightBytesMax = 64 << 20
     /// A leader refuses proposals while so many bytes are uncommitted; 64 MiB.
     public var uncommittedBytesMax = 64 << 20

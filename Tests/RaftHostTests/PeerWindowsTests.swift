@@ -18,10 +18,18 @@ import Testing
     @Test func `windows shrink at once above the budget, and grow in steps below half of it`() {
         var windows = PeerWindows(budget: 1_000)
         #expect(tick(&windows, [999, 1]) == .max)
-        #expect(tick(&windows, [900, 100, 100, 100, 0]) == 250)
+        #expect(tick(&windows, [900, 300, 300, 300, 0]) == 250)
         #expect(windows.count(0, at: 3) == .max)
         #expect(tick(&windows, [501]) == 250)
         #expect((0..<3).map { _ in tick(&windows, [500]) } == [500, 1_000, .max])
+    }
+
+    @Test func `a busy group gets what the quiet ones do not need`() {
+        var windows = PeerWindows(budget: 1_000)
+        let quiet = Array(repeating: 1, count: 100)
+        #expect(tick(&windows, [1_000] + quiet) == 900)
+        #expect(tick(&windows, [900] + quiet) == 900)
+        #expect(tick(&windows, [900, 500, 100] + quiet) == 400)
     }
 
     @Test func `a window is never closed`() {
