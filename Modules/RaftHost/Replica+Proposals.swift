@@ -209,12 +209,14 @@ extension Replica {
         proposal.index > core.commit && !isLate(proposal) && log.isTailCacheOverfull()
     }
 
-    /// Whether clients' records have to be refused, because the tail cache is overfull and an entry
-    /// of this leader has waited 20 seconds for its commit.
+    /// Whether a client's batch is refused, because the tail cache is overfull and a proposal has
+    /// waited 20 seconds; each refusal is counted.
     ///
-    /// Proposers do not wait for ever, so to let them wait is no limit for such a group.
-    public func isTooSlowForMemory() -> Bool {
+    /// Waiting alone would not limit the memory: proposers give up, and send more.
+    public func refusesForMemory() -> Bool {
         let hasLateEntry = lateIndex > core.commit || pending.first.map(isLate) ?? false
-        return hasLateEntry && log.isTailCacheOverfull()
+        guard hasLateEntry, log.isTailCacheOverfull() else { return false }
+        manager.metrics.proposalsRefused.add()
+        return true
     }
 }

@@ -2,6 +2,7 @@ import Model
 import Raft
 import RaftHost
 import RaftLog
+import Telemetry
 import Testing
 
 /// Proposals that need no commit, while uncommitted entries fill the memory.
@@ -42,7 +43,7 @@ import Testing
         #expect(doneCount == 1)
         proposeLarge()
         #expect(!cluster.run(ticks: 20) { machine.ended.count == 2 })
-        #expect(!replica.isTooSlowForMemory())
+        #expect(!replica.refusesForMemory())
         cluster.loses = { _ in false }
         #expect(cluster.run { doneCount == 2 && replica.applied == replica.log.lastIndex })
         cluster.loses = { $0.type == .append }
@@ -55,16 +56,17 @@ import Testing
         proposeLarge()
         #expect(!cluster.run(ticks: 190) { doneCount == 2 })
         #expect(cluster.run(ticks: 30) { doneCount == 2 })
-        #expect(replica.isTooSlowForMemory())
+        #expect(replica.refusesForMemory())
         cluster.loses = { _ in false }
-        #expect(cluster.run { !replica.isTooSlowForMemory() })
+        #expect(cluster.run { !replica.refusesForMemory() })
     }
 
     @Test func `a late commit makes a group refuse only while the memory is full`() {
         proposeLarge(.committed)
-        #expect(!cluster.run(ticks: 220) { replica.isTooSlowForMemory() })
+        #expect(!cluster.run(ticks: 220) { replica.refusesForMemory() })
         proposeLarge(.committed)
-        #expect(replica.isTooSlowForMemory())
+        #expect(replica.refusesForMemory())
+        #expect(leader.registry.value(.raftProposalsRefused, ["reason": "limit"]) == 1)
         #expect(machine.ended.isEmpty)
     }
 
@@ -74,8 +76,8 @@ import Testing
         let other = try #require(cluster.replica(leader, 1002))
         proposeLarge()
         proposeLarge()
-        #expect(cluster.run(ticks: 220) { replica.isTooSlowForMemory() })
-        #expect(!other.isTooSlowForMemory())
+        #expect(cluster.run(ticks: 220) { replica.refusesForMemory() })
+        #expect(!other.refusesForMemory())
         var isDone = false
         other.propose(batch("a"), .durable) { if case .done = $0 { isDone = true } }
         cluster.settle()

@@ -210,7 +210,7 @@ extension Partition {
     /// Why the partition takes no batch at all now; nil if it takes batches.
     private func refusal(_ acknowledgement: Acknowledgement, _ replica: Replica) -> KafkaError? {
         if !replica.takesClientRecords { return .kafkaStorageError }
-        if replica.isTooSlowForMemory() { return .notEnoughReplicas }
+        if replica.refusesForMemory() { return .notEnoughReplicas }
         guard case .copied(let count) = acknowledgement, inSyncCount(replica) < count else {
             return nil
         }
