@@ -194,8 +194,8 @@ extension Replica {
 extension Replica {
     /// After so many ticks a proposal is late: 20 seconds.
     ///
-    /// Clients usually wait 30 seconds for an answer, and a broker counts the memory of a request
-    /// for at least that long.
+    /// That is less than the 30 seconds for which most clients wait. It is also less than the time
+    /// for which a broker counts the memory of a request that has timed out.
     private static let lateTicks: UInt64 = 200
 
     private func isLate(_ proposal: PendingProposal) -> Bool {

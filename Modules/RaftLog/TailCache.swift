@@ -93,9 +93,10 @@ final class TailCache: @unchecked Sendable {
         droppedBytes = 0
     }
 
-    /// Whether payloads that cannot be dropped yet take a quarter more than the budget.
+    /// Whether the payloads exceed the budget by more than a quarter, and by more than 1 MiB.
     ///
-    /// A small budget may be exceeded by 1 MiB. What can be dropped goes first.
+    /// It tries to drop some first. That looks at a few groups only, so with many groups the answer
+    /// can be yes although more could be dropped.
     func isOverfull() -> Bool {
         let limit = bytesMax + max(bytesMax / 4, 1 << 20)
         guard bytes > limit else { return false }

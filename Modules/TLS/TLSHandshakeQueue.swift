@@ -15,9 +15,9 @@ import Synchronization
 ///
 /// - Thread: the event loop.
 public final class TLSHandshakeQueue {
-    /// How many turns after its first one a handshake gets before new ones.
+    /// After its first turn, so many turns of a handshake go before new handshakes.
     ///
-    /// No more of these turns follow each other, so that new handshakes never stop.
+    /// The queue also gives at most so many such turns in a row, so that new handshakes never stop.
     static let earlyTurnsMax = 4
     /// A connection that is so old at its first turn is late: it has used half of its time.
     static let lateAge = TimeAmount.seconds(5)

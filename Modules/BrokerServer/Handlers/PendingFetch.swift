@@ -51,7 +51,7 @@ final class PendingFetch: WaitingFetch {
     /// A full answer nearly always has some bytes left. Without this limit, a whole batch of each
     /// further partition would be read only to find that it does not fit.
     static let wastedReadsMax = 3
-    /// No batch is expected to be larger: one huge batch must not make all reads count as much.
+    /// The most that a read counts for its first batch: one huge batch must not slow all reads.
     private static let expectedBatchBytesMax = 1 << 20
 
     init(
