@@ -143,7 +143,7 @@ final class ClientConnections {
         memory.findCrowdingAddress(among: connections.values)
         memory.tick(now)
         if memory.reserve.isAwaited {
-            for connection in connections.values { connection.closeIfLoanIsUnused(at: now) }
+            for connection in connections.values { connection.endLoanIfUnused(at: now) }
         }
         guard ticks % 10 == 0 else { return }
         watch.look(at: now, logger)

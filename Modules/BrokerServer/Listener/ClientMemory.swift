@@ -89,6 +89,12 @@ final class ClientMemory {
     /// Whether half of it is used, so that slow clients have less time.
     var isShort: Bool { held > shared / 2 }
 
+    /// What all may hold before no new request is read; the last eighth is left to answers.
+    private var newRequestsMax: Int { shared / 8 * 7 }
+
+    /// Whether any shared memory is left that produces may take.
+    var hasRoomForProduces: Bool { held < newRequestsMax }
+
     /// Whether the whole budget is held.
     var isExhausted: Bool { held >= budget }
 
@@ -125,7 +131,7 @@ final class ClientMemory {
         if connection.readsWithLoan || connection === favored {
             return max(connection.splitter.missingBytes, 1)
         }
-        let partMax = connection.readsOtherRequest ? shared : shared / 8 * 7
+        let partMax = connection.readsOtherRequest ? shared : newRequestsMax
         return max(rest(for: connection, partMax: partMax), Self.smallMax) - connection.heldBytes
     }
 

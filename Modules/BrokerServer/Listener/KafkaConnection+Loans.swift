@@ -81,11 +81,17 @@ extension KafkaConnection {
         loan = nil
     }
 
-    /// Closes the connection if it has a loan and its client does not send the rest.
-    func closeIfLoanIsUnused(at now: NIODeadline) {
-        guard case .reading(_, let since) = loan, needsRestOfLoan,
+    /// Ends a loan with which nothing happens; called while others wait for one.
+    ///
+    /// A client that does not send the rest is closed. A whole request may be held back for hours,
+    /// by a quota for instance. It moves to the shared memory, unless that is full.
+    func endLoanIfUnused(at now: NIODeadline) {
+        guard case .reading(_, let since) = loan,
             max(lastActivity, since) + limits.shortTimeMax < now
         else { return }
-        close(.unfinished(after: limits.shortTimeMax))
+        if needsRestOfLoan { return close(.unfinished(after: limits.shortTimeMax)) }
+        guard broker.memory.hasRoomForProduces else { return }
+        giveUpLoan()
+        countMemory()
     }
 }

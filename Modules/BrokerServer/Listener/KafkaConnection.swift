@@ -472,7 +472,7 @@ extension KafkaConnection {
         lookAtUnsent()
         countMemory()
         // The time does not count while the broker itself has stopped reading.
-        if hasFrames || !mayDispatch { requestStart = requestStart.map { _ in now } }
+        if hasFrames || !mayDispatch, !needsRestOfLoan, requestStart != nil { requestStart = now }
         if let requestStart, requestStart + limits.requestTimeMax < now {
             close(.unfinished(after: limits.requestTimeMax))
             return false

@@ -171,6 +171,43 @@ import Testing
         #expect(!waiting.connection.isClosed)
     }
 
+    @Test func `a whole request that is held back moves to the shared memory if there is room`()
+        throws
+    {
+        memory.change(by: 1 << 30)
+        let heldBack = try crowd(5, missing: 1)
+        for producer in heldBack {
+            // A quota or unread answers hold a connection back in the same way.
+            producer.connection.wideTurn = .awaited
+            manual.receive(ByteBuffer(repeating: 0, count: 1), on: producer.channel)
+        }
+        _ = try crowd(1)
+        let later = NIODeadline.now() + .seconds(4)
+        manual.broker.clients.tick(1, at: later)
+        #expect(heldBack.allSatisfy { $0.connection.borrowedBytes > 0 })
+
+        memory.change(by: -(1 << 30))
+        manual.broker.clients.tick(2, at: later)
+        #expect(heldBack.allSatisfy { $0.connection.borrowedBytes == 0 })
+        #expect(!memory.reserve.isAwaited && memory.held > 5 * 200_000)
+        for producer in heldBack {
+            producer.connection.wideTurn = nil
+            producer.connection.advance()
+            manual.settle()
+            #expect(try manual.produced(on: producer.channel).count == 1)
+        }
+    }
+
+    @Test func `a request with a loan has to arrive in time, also if its connection is held back`()
+        throws
+    {
+        memory.change(by: 1 << 30)
+        let connection = try crowd(1, missing: 1)[0].connection
+        connection.wideTurn = .awaited
+        #expect(!connection.isStillWatched(at: .now() + .seconds(31)))
+        #expect(connection.closeReason == .unfinished(after: .seconds(30)))
+    }
+
     @Test func `producers leave room for the answers of consumers`() throws {
         let consumer = try Producer(manual)
         let producers = try (0..<66).map { _ in try Producer(manual) }
