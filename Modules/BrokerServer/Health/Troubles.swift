@@ -23,7 +23,7 @@ enum Trouble: Equatable, Sendable {
     case unmovedMessages(topic: String, partition: Int32)
     /// New connections are refused, from whichever address.
     case connections(ConnectionLimits.Refusal)
-    /// Short requests wait, because other clients hold the memory.
+    /// Short requests or produces wait, because other clients hold the memory.
     case clientMemory
     /// The cleaning of a partition fails again and again.
     case compaction(topic: String, partition: Int32)

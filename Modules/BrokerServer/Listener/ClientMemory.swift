@@ -265,15 +265,16 @@ extension ClientMemory {
         scheduleWake()
     }
 
-    /// Notes a trouble if short requests have had to wait for a while; called once a second.
+    /// Notes a trouble if requests have had to wait for a while; called once a second.
     ///
-    /// Connections that hold much do not count, nor produces that have waited only briefly: fast
-    /// producers are slowed down in this way. Nor do those that have not logged in, so that
-    /// strangers cannot raise an alert.
+    /// A produce counts only if nothing else holds it back and its wait is long: fast producers are
+    /// slowed down by brief ones. Other requests count if their connection holds little. Clients
+    /// that have not logged in never count, so that strangers cannot raise an alert.
     func lookForShortage(at now: NIODeadline) {
         let isSeen = waiting.contains {
-            !$0.isClosed && !$0.isLoggingIn && $0.heldBytes < 64 << 10 && $0.lacksMemory
-                && (!$0.readsProduce || $0.lastActivity + silenceMax < now)
+            guard !$0.isClosed, !$0.isLoggingIn, $0.lacksMemory else { return false }
+            guard $0.readsProduce else { return $0.heldBytes < 64 << 10 }
+            return $0.mayDispatch && $0.lastActivity + silenceMax < now
         }
         shortageLooks = min(max(shortageLooks + (isSeen ? 1 : -1), 0), Self.shortageLooksMax)
         if shortageLooks == Self.shortageLooksMax { counts.troubles.note(.clientMemory) }

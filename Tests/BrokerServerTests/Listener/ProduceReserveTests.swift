@@ -230,6 +230,18 @@ import Testing
         #expect(troubles(at: .now() + .seconds(4)) == [.clientMemory])
     }
 
+    @Test func `a produce that waits for long is a trouble, however much of it is read`() throws {
+        let waiting = try crowd(1, missing: 50_000)[0]
+        memory.change(by: 1 << 30)
+        _ = try crowd(5, missing: 1)
+        waiting.deliver()
+        try #require(waiting.connection.waitsForMemory && waiting.connection.heldBytes > 64 << 10)
+        let later = NIODeadline.now() + .seconds(4)
+        for _ in 0..<ClientMemory.shortageLooksMax { memory.lookForShortage(at: later) }
+        let troubles = manual.broker.shard.shared.limits.troubles.current()
+        #expect(troubles.map(\.kind) == [.clientMemory])
+    }
+
     @Test(arguments: [1, 3])
     func `producers that send ten times the memory at once are all served`(shards: Int) async throws
     {
