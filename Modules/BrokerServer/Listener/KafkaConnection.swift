@@ -474,7 +474,8 @@ extension KafkaConnection {
         // The time does not count while the broker itself has stopped reading.
         if hasFrames || !mayDispatch, !needsRestOfLoan, requestStart != nil { requestStart = now }
         if let requestStart, requestStart + limits.requestTimeMax < now {
-            close(.unfinished(after: limits.requestTimeMax))
+            let time = limits.requestTimeMax
+            close(lacksMemory ? .noMemoryToRead(after: time) : .unfinished(after: time))
             return false
         }
         let isShort = broker.memory.isShort

@@ -138,6 +138,8 @@ enum KafkaCloseReason: Error, Equatable, CustomStringConvertible {
     case unacknowledgedError(KafkaError)
     /// A request did not arrive whole in time.
     case unfinished(after: TimeAmount)
+    /// The same, while the broker itself had stopped reading it for lack of memory.
+    case noMemoryToRead(after: TimeAmount)
     /// The client does not take its answers.
     case unread(bytes: Int)
     /// The client has to log in first.
@@ -168,7 +170,7 @@ enum KafkaCloseReason: Error, Equatable, CustomStringConvertible {
         case .unsupportedVersion: "unsupported_version"
         case .tooManyItems: "too_many_items"
         case .answerTooLong: "answer_too_long"
-        case .noMemory: "no_memory"
+        case .noMemory, .noMemoryToRead: "no_memory"
         case .unacknowledgedError: "acks_0_error"
         case .unfinished: "unfinished"
         case .unread: "unread"
@@ -198,6 +200,9 @@ enum KafkaCloseReason: Error, Equatable, CustomStringConvertible {
         case .unacknowledgedError(let error): "produce with acks=0 failed: \(error)"
         case .unfinished(let time):
             "a request was not complete after \(time.nanoseconds / 1_000_000_000) s"
+        case .noMemoryToRead(let time):
+            "client_memory_bytes had no room to read a request within "
+                + "\(time.nanoseconds / 1_000_000_000) s"
         case .unread(let bytes): "\(bytes) bytes of answers were not read"
         case .notLoggedIn(let api):
             "\(api) request before the login: this listener needs one, see security.protocol"

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import LogCapture
 import NIOCore
 import NIOEmbedded
 import Synchronization
@@ -206,6 +207,14 @@ import Testing
         connection.wideTurn = .awaited
         #expect(!connection.isStillWatched(at: .now() + .seconds(31)))
         #expect(connection.closeReason == .unfinished(after: .seconds(30)))
+    }
+
+    @Test func `a request that has waited too long for memory is not blamed on its client`() throws
+    {
+        memory.change(by: 1 << 30)
+        let connection = try crowd(6)[5].connection
+        #expect(!connection.isStillWatched(at: .now() + .seconds(31)))
+        #expect(manual.log.texts.contains { $0.contains("no room to read a request within 30 s") })
     }
 
     @Test func `producers leave room for the answers of consumers`() throws {
