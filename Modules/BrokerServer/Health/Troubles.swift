@@ -227,8 +227,8 @@ enum Trouble: Equatable, Sendable {
                 + "the broker is restarted."
         case .stalledCopy:
             "They are stored, but this copy cannot serve them. If the broker's journal tells of "
-                + "reads that fail or hang, see to those. Otherwise it is a fault of the program: "
-                + "restart the broker, and please report it with the journal."
+                + "slow syncs, or of reads that fail or hang, see to its disk. Otherwise it is a "
+                + "fault of the program: restart the broker, and please report it with the journal."
         case .stalledMove:
             """
             If the controllers report that the other broker does not run its new copy, follow \
