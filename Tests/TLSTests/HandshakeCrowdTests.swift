@@ -8,7 +8,7 @@ import Testing
 @Suite struct HandshakeCrowdTests {
     private typealias Pair = (client: Side, server: Side)
 
-    /// The queue's clock. It stands still, so a turn takes no time and nobody waits.
+    /// The queue's clock, which stands still: a turn takes no time and nobody waits.
     private final class Clock {
         var time = NIODeadline.uptimeNanoseconds(0) + .seconds(10)
     }
