@@ -468,7 +468,10 @@ extension Replica {
             notes.stepsDown()
             if loss.0 == .quorum { LogLines.quorumLost(self, manager.logger) }
         }
-        if now.leader != .none { ticksToCampaign = -1 }
+        if now.leader != .none {
+            ticksToCampaign = -1
+            voteWait.noteLeader()
+        }
         if now.leader != before.leader || now.term != before.term { askNewLeaderForRepair() }
         if leadership.isConfirmed, !before.isConfirmed || before.term != now.term {
             LogLines.leads(self, manager.logger)

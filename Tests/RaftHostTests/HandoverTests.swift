@@ -189,6 +189,32 @@ import Testing
         #expect(cluster.replica(others[0])?.term == term + 1)
     }
 
+    @Test func `a replica with a fast disk is elected by one with a slow disk`() throws {
+        let (cluster, leader, others) = try started()
+        let (fast, slow) = (others[0], others[1])
+        // The slow one lacks an entry, so it cannot win.
+        cluster.loses = { $0.type == .append && $0.to == slow.node }
+        var isDone = false
+        cluster.replica(leader)?.propose(batch("a"), .committed) { _ in isDone = true }
+        #expect(cluster.run { isDone })
+        cluster.kill(leader)
+        // It needs 4 s to store each vote.
+        var ticksSinceVote = 0
+        cluster.loses = { message in
+            if message.type == .vote {
+                slow.isDiskStuck = true
+                ticksSinceVote = 0
+            }
+            return false
+        }
+        let isElected = cluster.run(ticks: 600) {
+            ticksSinceVote += 1
+            if ticksSinceVote > 40 { slow.isDiskStuck = false }
+            return cluster.replica(fast)?.leadership.isConfirmed == true
+        }
+        #expect(isElected)
+    }
+
     @Test func `a leader whose reads hang hands over, but not to another such replica`() throws {
         let (cluster, leader, others) = try started()
         func hang(_ hosts: [HostCluster.Host]) {
