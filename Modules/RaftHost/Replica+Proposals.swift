@@ -202,6 +202,13 @@ extension Replica {
         manager.ticks >= proposal.tick + Self.lateTicks
     }
 
+    /// Whether a proposal has waited 20 seconds, and no majority has stored it yet.
+    public var hasLateProposal: Bool {
+        if lateIndex > core.commit { return true }
+        guard let first = pending.first else { return false }
+        return first.index > core.commit && isLate(first)
+    }
+
     /// Whether a proposal that needs no commit waits for it all the same.
     ///
     /// That slows down a proposer who is faster than the followers.

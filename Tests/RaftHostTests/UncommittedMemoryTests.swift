@@ -70,6 +70,14 @@ import Testing
         #expect(machine.ended.isEmpty)
     }
 
+    @Test func `a proposal is late from 20 seconds on, until its commit`() {
+        proposeLarge(.committed)
+        #expect(!cluster.run(ticks: 190) { replica.hasLateProposal })
+        #expect(cluster.run(ticks: 30) { replica.hasLateProposal })
+        cluster.loses = { _ in false }
+        #expect(cluster.run { doneCount == 1 && !replica.hasLateProposal })
+    }
+
     @Test func `another group goes on beside one that fills the memory`() throws {
         cluster.startReplica(1002, on: leader, members: [leader])
         try #require(cluster.waitForLeader(1002) != nil)

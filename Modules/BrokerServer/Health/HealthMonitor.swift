@@ -80,6 +80,9 @@ final class HealthMonitor {
         for one in shard.table.all where one.replica?.lookForStall() == true {
             shard.shared.limits.troubles.note(.stalledCopy(topic: one.topic, partition: one.id))
         }
+        if let late = shard.table.all.first(where: { $0.replica?.hasLateProposal == true }) {
+            shard.shared.limits.troubles.note(.lateWrites(topic: late.topic, partition: late.id))
+        }
         // A restart may follow a reload at once.
         if shard.options.hasRefusedSettings() {
             shard.shared.limits.troubles.note(.refusedSettings)

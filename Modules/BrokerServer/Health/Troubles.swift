@@ -37,6 +37,8 @@ enum Trouble: Equatable, Sendable {
     case hangingReads(directory: String)
     /// A write or a sync in a data directory has been under way for ten seconds.
     case hangingWrites(directory: String)
+    /// Records of a partition that is led here have waited 20 seconds for a majority.
+    case lateWrites(topic: String, partition: Int32)
     /// The file system of a data directory no longer says how much room it has.
     case unknownRoom(directory: String)
     /// The only copy of a partition was started without any whole state.
@@ -70,6 +72,7 @@ enum Trouble: Equatable, Sendable {
         case staleMetadata = "stale_metadata"
         case hangingReads = "hanging_reads"
         case hangingWrites = "hanging_writes"
+        case lateWrites = "late_writes"
         case unknownRoom = "unknown_room"
         case lostState = "lost_state"
         case lostRecords = "lost_records"
@@ -98,6 +101,7 @@ enum Trouble: Equatable, Sendable {
         case .staleMetadata: .staleMetadata
         case .hangingReads: .hangingReads
         case .hangingWrites: .hangingWrites
+        case .lateWrites: .lateWrites
         case .unknownRoom: .unknownRoom
         case .lostState: .lostState
         case .lostRecords: .lostRecords
@@ -116,6 +120,7 @@ enum Trouble: Equatable, Sendable {
         case .shareGroups(let topic, _), .compaction(let topic, _), .lostState(let topic, _): topic
         case .stalledCopy(let topic, _), .otherMembers(let topic, _): topic
         case .unmovedMessages(let topic, _), .stalledMove(let topic, _, _): topic
+        case .lateWrites(let topic, _): topic
         default: nil
         }
     }
@@ -142,6 +147,8 @@ enum Trouble: Equatable, Sendable {
         case .staleMetadata: "it cannot fetch the newest metadata in time"
         case .hangingReads(let directory): "reads from \(directory) do not return in time"
         case .hangingWrites(let directory): "writes to \(directory) do not return in time"
+        case .lateWrites(let topic, let number):
+            "records of \(topic)-\(number) wait 20 seconds or more for most of its copies"
         case .unknownRoom(let directory): "it cannot find out how much room \(directory) has"
         case .lostState(let topic, let number):
             "\(topic)-\(number) has lost its saved state, and any delayed messages in it"
@@ -212,6 +219,11 @@ enum Trouble: Equatable, Sendable {
         case .hangingWrites:
             "Producers wait, unless most copies lie on sound disks. Look at the disk: dmesg; "
                 + "iostat -x 1; smartctl -a. If several brokers say so, look at what they share."
+        case .lateWrites:
+            "Producers time out or get NOT_ENOUGH_REPLICAS, perhaps in other partitions too. "
+                + "Look at the disks of all brokers with a copy (slow syncs in their journals; "
+                + "iostat -x 1), and at the network between them. If these are sound, producers "
+                + "send more than they carry. This is said for a minute after it has ended."
         case .unknownRoom:
             "It does not notice in time when that disk fills up, and ends when its write-ahead "
                 + "log needs a new file. Look at the file system on its machine: df; dmesg."

@@ -134,6 +134,24 @@ import Testing
         #expect(try errorCodes() == [0])
     }
 
+    @Test func `records that wait long for their majority are a trouble`() throws {
+        let manual = try ManualBroker()
+        manual.createTopic("t")
+        let channel = try manual.connect()
+        var request = Self.produceRequest("t", 0, testBatch(["a"]))
+        request.timeoutMs = 600_000
+        manual.receive(TestClient.frame(.produce, 9, request), on: channel)
+        // Time goes by, and the disk does nothing.
+        func isTrouble(afterTicks ticks: Int) -> Bool {
+            for _ in 0..<ticks { manual.loop.advanceTime(by: .milliseconds(100)) }
+            manual.broker.lookAtPartitions()
+            return manual.broker.troubles.contains(.lateWrites(topic: "t", partition: 0))
+        }
+        #expect(!isTrouble(afterTicks: 190))
+        #expect(isTrouble(afterTicks: 20))
+        manual.settle()
+    }
+
     @Test(arguments: [1, 3])
     func `what is produced is fetched`(shards: Int) async throws {
         let broker = try await TestBroker.start(shards: shards)
