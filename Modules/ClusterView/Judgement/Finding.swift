@@ -247,7 +247,8 @@ public struct Finding: Encodable, Equatable, Sendable {
             let back =
                 away.isEmpty
                 ? "A new topic or an election takes a few seconds: look again first. "
-                    + "All of these brokers run: see that they reach each other's peer addresses. "
+                    + "All of these brokers run: see that they reach each other's peer addresses, "
+                    + "and that their journals tell of no slow syncs. "
                     + "If a broker lacks a disk or a partition's folder, put it back and restart "
                     + "the broker. A copy out of a backup may count as lost: see its journal. "
                 : "Bring back broker \(Words.list(away)). "
