@@ -180,6 +180,9 @@ extension GroupLog: LogStorage {
     public func takeWantedRange() -> (LogIndex, LogIndex, Int)? {
         guard !wanted.isEmpty else { return nil }
         let request = wanted.removeFirst()
+        // Whoever asks for these is through with the ones before them. They go now: the read may
+        // have to wait for those of all other groups, and no budget counts what is kept meanwhile.
+        fetched.removeAll { $0.last + 1 == request.from }
         reading.append(request)
         return (request.from, request.to, request.maxBytes)
     }
@@ -196,8 +199,6 @@ extension GroupLog: LogStorage {
         guard first.index > start.index, last.index <= end.index,
             terms.term(at: first.index) == first.term, terms.term(at: last.index) == last.term
         else { return }
-        // Whoever has asked for these is through with the ones before them.
-        fetched.removeAll { $0.last + 1 == first.index }
         if fetched.count >= FetchedRange.countMax { fetched.removeFirst() }
         fetched.append(FetchedRange(entries: entries, first: first.index, last: last.index))
     }

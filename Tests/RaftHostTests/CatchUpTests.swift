@@ -266,4 +266,17 @@ import Testing
         #expect(replica.members.filter(replica.isFarBehind) == [lag.late.node])
         #expect(lag.cluster.run(ticks: 200) { !replica.isFarBehind(lag.late.node) })
     }
+
+    @Test func `a leader keeps no old entries while its next read waits`() throws {
+        let lag = try Lag(batches: 100, bytesPerTick: 2 << 10)
+        let log = try #require(lag.cluster.replica(lag.leader)).log
+        try lag.cluster.start(lag.late)
+        #expect(lag.cluster.run { lag.count > 0 })
+        #expect(lag.count < 50)
+        let keptCount = (1...log.lastIndex.rawValue).map { LogIndex($0) }.count { index in
+            !log.isInMemory(index) && (try? log.entry(at: index)) != nil
+        }
+        #expect(keptCount == 0)
+        #expect(lag.cluster.run(ticks: 200) { lag.count == 100 })
+    }
 }
