@@ -51,8 +51,6 @@ final class PendingFetch: WaitingFetch {
     /// A full answer nearly always has some bytes left. Without this limit, a whole batch of each
     /// further partition would be read only to find that it does not fit.
     static let wastedReadsMax = 3
-    /// The most that a read counts for its first batch: one huge batch must not slow all reads.
-    private static let expectedBatchBytesMax = 1 << 20
 
     init(
         _ broker: Broker,
@@ -322,7 +320,7 @@ extension PendingFetch {
         guard room > 0 || taken == 0 else { return answer() }
         // The first batch is read whole, however little room there is. If only the room counted,
         // a crowd of consumers would begin reads for many times the memory.
-        reservedBytes = max(room, min(partition.coldBatchBytes, Self.expectedBatchBytesMax))
+        reservedBytes = max(room, partition.coldBatchBytes)
         reserve(reservedBytes)
         if partition.leadership.isLeader {
             partition.readingFetches[ObjectIdentifier(self)] = { [weak self] in

@@ -23,6 +23,16 @@ enum FetchFind {
 }
 
 extension Partition {
+    /// What is expected of a batch on disk until one was read; the default of `message_bytes_max`.
+    static let usualBatchBytesMax = 1 << 20
+
+    /// Learns how large the first batch of a read from disk was.
+    ///
+    /// Above the usual size the expectation only doubles: one huge batch must not slow all reads.
+    func noteColdBatch(bytes: Int) {
+        coldBatchBytes = min(bytes, max(2 * coldBatchBytes, Self.usualBatchBytesMax))
+    }
+
     /// The highest offset that this replica knows to be valid for a client.
     ///
     /// For a leader that is the end of its log, though it serves only what it has applied. Its
@@ -119,7 +129,7 @@ extension Partition {
             guard case .success(let batch) = first,
                 let header = batch.withUnsafeReadableBytes({ RecordBatchHeader($0) })
             else { return completion(first) }
-            self.coldBatchBytes = header.batchSize
+            self.noteColdBatch(bytes: header.batchSize)
             guard batch.readableBytes == RecordBatchHeader.size else { return completion(first) }
             let next = Offset(header.lastOffset.rawValue + 1)
             guard next < end else { return completion(first) }

@@ -74,8 +74,8 @@ public final class Partition {
     ///
     /// Later fetches with too little room skip it, so they reach the partitions behind this one.
     var unsentBatch: (offset: Offset, bytes: Int)?
-    /// The size of the first batch that the last fetch from disk has found, in bytes.
-    var coldBatchBytes = 0
+    /// How large the first batch of the next read from disk is expected to be, in bytes.
+    var coldBatchBytes = Partition.usualBatchBytesMax
     /// Whether the purgatory looks at this partition at the end of the turn.
     var isInPurgatoryQueue = false
     /// Whether waiting fetches must answer even without enough data.

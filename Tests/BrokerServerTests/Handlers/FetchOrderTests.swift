@@ -129,4 +129,22 @@ import Testing
         }
         try await broker.stop()
     }
+
+    @Test func `a partition expects large batches until it has read one, and after several`()
+        async throws
+    {
+        let broker = try await TestBroker.start()
+        try await broker.createTopic("old")
+        let expected = try await broker.reference.run { broker -> [Int] in
+            guard let partition = broker.shard.table.partition("old", 0) else { return [] }
+            var sizes = [partition.coldBatchBytes]
+            for bytes in [100, 5_000_000, 5_000_000, 5_000_000, 5_000_000, 100] {
+                partition.noteColdBatch(bytes: bytes)
+                sizes.append(partition.coldBatchBytes)
+            }
+            return sizes
+        }
+        #expect(expected == [1_048_576, 100, 1_048_576, 2_097_152, 4_194_304, 5_000_000, 100])
+        try await broker.stop()
+    }
 }
