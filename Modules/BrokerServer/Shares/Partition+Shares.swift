@@ -131,6 +131,11 @@ extension Partition {
         replica.readBatches(from: offset, below: end, bytesMax: bytesMax) {
             $0
         } completion: { [self] result in
+            if case .success(let batches) = result,
+                let header = batches.withUnsafeReadableBytes({ RecordBatchHeader($0) })
+            {
+                noteColdBatch(bytes: header.batchSize)
+            }
             completion(result.mapError { readFailed($0, at: offset) })
         }
     }

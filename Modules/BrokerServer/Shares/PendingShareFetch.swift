@@ -159,6 +159,8 @@ private final class ShareVisit {
     private let memory: ClientMemory
     /// By how much the first batch is larger than what the connection has reserved.
     private var extraBytes = 0
+    /// The same for the batch that is being read from disk, as far as that is known before.
+    private var readingBytes = 0
     private let fetch: ShareFetchID
     private var sources: ArraySlice<ShareSource>
     /// What is still wanted.
@@ -204,12 +206,20 @@ private final class ShareVisit {
                 end()
             }
             hasReturned = true
-            guard isDecided else { return }
+            guard isDecided else { return countRead(of: leader) }
         }
         end()
     }
 
+    /// Counts a read that has begun: its first batch is whole, however little is wanted.
+    private func countRead(of leader: ShareLeader) {
+        readingBytes = max(0, (leader.partition?.coldBatchBytes ?? 0) - wish.bytesMax)
+        memory.change(by: readingBytes)
+    }
+
     private func count(_ find: ShareFind, of leader: ShareLeader) {
+        memory.change(by: -readingBytes)
+        readingBytes = 0
         wish.recordsMax -= find.locked.offsetCount
         if find.isTooLarge { wastedReads += 1 }
         if find.isAlone || wastedReads >= PendingFetch.wastedReadsMax { wish.recordsMax = 0 }

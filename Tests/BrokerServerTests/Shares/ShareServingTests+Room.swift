@@ -200,4 +200,40 @@ extension ShareServingTests {
         }
         try await broker.stop()
     }
+
+    @Test func `a read from disk counts a whole batch while it is under way`() async throws {
+        let (first, client) = try await start()
+        try await produce(client, testBatch([String(repeating: "x", count: 200_000)]))
+        try await produce(client, testBatch(["a"]))
+        try await first.stop()
+        let broker = try await TestBroker.start(after: first)
+        await broker.waitForLeaders(of: "t")
+        let member = try await ShareMember("1", broker)
+        var fetch = member.requests.fetch([0])
+        fetch.maxBytes = 1
+
+        // The fetch is held back, so that the test can look while its read is under way.
+        try await broker.reference.run { $0.memory.change(by: 1 << 30) }
+        let waiting = member.client.send(TestClient.frame(.shareFetch, 2, fetch))
+        try await eventually {
+            try await broker.reference.run {
+                $0.clients.connections.values.contains { $0.next != nil }
+            }
+        }
+        let held = try await broker.reference.run { broker -> Int in
+            broker.memory.change(by: -(1 << 30))
+            let connection = broker.clients.connections.values.first { $0.next != nil }
+            guard let connection, let frame = connection.next.take() else { return 0 }
+            connection.dispatch(frame)
+            return broker.memory.held
+        }
+        #expect(held >= 200_000)
+        #expect(try await got(waiting).count == 1)
+        let expected = try await broker.reference.run {
+            $0.shard.table.partition("t", 0)?.coldBatchBytes ?? 0
+        }
+        #expect((200_000..<201_000).contains(expected))
+        try await eventually { try await broker.reference.run { $0.memory.held } == 0 }
+        try await broker.stop()
+    }
 }
