@@ -38,6 +38,10 @@ extension Replica {
     private static let olderCopyTicks: UInt64 = 50
     /// So long it does that while it hears a newer one, which may be unable to win: 5 min.
     private static let olderCopyTicksMax: UInt64 = 3_000
+    /// A newer copy counts as gone after so long a silence: 25 s.
+    ///
+    /// A candidate says nothing while it waits for its own disk, and then for the votes of others.
+    private static let newerCopySilenceMax = 2 * VoteWait.ticksMax + olderCopyTicks
 
     /// Notes that this replica may have forgotten terms up to this one: none is used again.
     ///
@@ -65,7 +69,9 @@ extension Replica {
     func keepsVoteForNewerCopy(_ message: Message, at tick: UInt64) -> Bool {
         guard core.forgottenTerm > 0, tick < Self.olderCopyTicksMax, lastTerm <= core.forgottenTerm
         else { return false }
-        if let heard = newerCopy?.heardAt, tick > heard + Self.olderCopyTicks { newerCopy = nil }
+        if let heard = newerCopy?.heardAt, tick > heard + Self.newerCopySilenceMax {
+            newerCopy = nil
+        }
         if newerCopy?.node == message.from { newerCopy?.heardAt = tick }
         guard message.type == .preVote, voters.contains(message.from) else { return false }
         let end = (message.logTerm, message.index)

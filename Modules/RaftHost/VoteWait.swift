@@ -11,7 +11,7 @@ import Raft
 /// while elections fail one after the other.
 struct VoteWait {
     /// Neither of the two waits is longer: 10 s.
-    private static let ticksMax: UInt64 = 100
+    static let ticksMax: UInt64 = 100
     /// So many elections in a row get no more time: they may fail by chance.
     private static let plainElections: UInt64 = 2
     /// What each further election gets more than the one before: 2 s.

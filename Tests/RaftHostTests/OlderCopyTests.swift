@@ -113,10 +113,11 @@ import Testing
         let newer = cluster.hosts[2]
         cluster.loses = { $0.type == .voteResponse && $0.to == newer.node }
         try cluster.start(newer)
-        #expect(!cluster.run(ticks: 200) { !cluster.leaders().isEmpty })
+        // So long that its waits between the elections have grown to their limit.
+        #expect(!cluster.run(ticks: 900) { !cluster.leaders().isEmpty })
         cluster.loses = { _ in false }
         if !stays { cluster.kill(newer) }
-        try #require(cluster.run(ticks: 200) { !cluster.leaders().isEmpty })
+        try #require(cluster.run(ticks: 500) { !cluster.leaders().isEmpty })
         #expect((cluster.leaders().first === newer) == stays)
     }
 
