@@ -94,7 +94,7 @@ import Testing
         let first = try await TestBroker.start()
         try await first.createTopic("old")
         let writer = try await first.client()
-        let long = String(repeating: "x", count: 1_000)
+        let long = String(repeating: "x", count: 100_000)
         for value in [long, "a", "a", "a", "a", "a"] {
             _ = try await ServingTests.produce(writer, "old", testBatch([value]))
         }
@@ -106,22 +106,11 @@ import Testing
         // From this read the partition knows how large its batches are.
         _ = try await client.call(.fetch, 12, request, FetchResponse.self)
 
-        // The next fetch is held back, so that the test can look while its read is under way.
-        try await broker.reference.run { $0.memory.change(by: 1 << 30) }
-        let waiting = client.send(TestClient.frame(.fetch, 12, request))
-        try await eventually {
-            try await broker.reference.run {
-                $0.clients.connections.values.contains { $0.next != nil }
-            }
-        }
-        let reserved = try await broker.reference.run { broker -> Int in
-            broker.memory.change(by: -(1 << 30))
-            let connection = broker.clients.connections.values.first { $0.next != nil }
-            guard let connection, let frame = connection.next.take() else { return 0 }
-            connection.dispatch(frame)
-            return connection.reservedBytes
-        }
-        #expect(reserved > 1_000)
+        let (reserved, waiting) = try await broker.heldDuringRead(
+            of: TestClient.frame(.fetch, 12, request),
+            from: client
+        )
+        #expect(reserved > 100_000)
         let answer = try TestClient.decode(try await waiting.get(), .fetch, 12, FetchResponse.self)
         #expect(testValues(answer.responses.first?.partitions.first?.records) == [long])
         try await eventually("all memory is given back") {

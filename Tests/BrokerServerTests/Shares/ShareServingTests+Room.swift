@@ -211,22 +211,10 @@ extension ShareServingTests {
         let member = try await ShareMember("1", broker)
         var fetch = member.requests.fetch([0])
         fetch.maxBytes = 1
-
-        // The fetch is held back, so that the test can look while its read is under way.
-        try await broker.reference.run { $0.memory.change(by: 1 << 30) }
-        let waiting = member.client.send(TestClient.frame(.shareFetch, 2, fetch))
-        try await eventually {
-            try await broker.reference.run {
-                $0.clients.connections.values.contains { $0.next != nil }
-            }
-        }
-        let held = try await broker.reference.run { broker -> Int in
-            broker.memory.change(by: -(1 << 30))
-            let connection = broker.clients.connections.values.first { $0.next != nil }
-            guard let connection, let frame = connection.next.take() else { return 0 }
-            connection.dispatch(frame)
-            return broker.memory.held
-        }
+        let (held, waiting) = try await broker.heldDuringRead(
+            of: TestClient.frame(.shareFetch, 2, fetch),
+            from: member.client
+        )
         #expect(held >= 200_000)
         #expect(try await got(waiting).count == 1)
         let expected = try await broker.reference.run {
