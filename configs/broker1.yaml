@@ -359,6 +359,7 @@ wal_file_bytes: 64MiB
 wal_files: 4
 
 # Recent batches kept in memory, so that consumers who keep up never touch the disk.
+# When batches that wait for a majority fill it, writes with acks=0 or acks=1 wait for that, too.
 # unit: bytes, KiB, MiB, GiB | default: 64MiB | 1MiB to 64GiB
 tail_cache_bytes: 64MiB
 
