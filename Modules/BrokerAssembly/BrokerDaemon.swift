@@ -67,11 +67,17 @@ public final class BrokerDaemon: Sendable {
         var needs = ProcessNeeds()
         // A shard has its event loop, and starts up to six more threads when clients need them.
         needs.threads += 6 * directories + 7 * settings.shardMap.count
+        needs.threads += (syncsAtOnce(directories: directories) - 1) * directories
         let segments = max(128, RaftLogOptions.segmentFilesMin * directories)
         while settings.fileShares(of: needs.openFiles).segments < segments {
             needs.openFiles += 1024
         }
         return needs
+    }
+
+    /// How many files a checkpoint syncs at once; each takes a thread, so many disks get fewer.
+    private static func syncsAtOnce(directories: Int) -> Int {
+        max(1, min(16, 64 / directories))
     }
 
     /// Starts the threads; nothing is read or bound yet.
@@ -171,6 +177,7 @@ public final class BrokerDaemon: Sendable {
     func logOptions(_ options: inout RaftLogOptions) {
         let count = settings.dataDirectories.count
         options.delaysSegments = true
+        options.syncsAtOnceMax = Self.syncsAtOnce(directories: count)
         options.fit(common.fileShares, directories: count)
         options.segmentBacklogBytesMax = max(4 << 20, options.segmentBacklogBytesMax / count)
     }

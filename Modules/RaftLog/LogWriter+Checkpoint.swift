@@ -5,7 +5,19 @@ import Synchronization
 
 /// What is done on the background thread.
 struct BackgroundStep: Sendable {
+    /// Whether it stands for many, so that others have their turn after it.
+    var isLong = false
     let run: @Sendable () throws(DiskError) -> Void
+
+    /// One step that does several at the same time, and fails if any of them does.
+    static func sideBySide(_ steps: [BackgroundStep]) -> BackgroundStep {
+        if steps.count == 1 { return steps[0] }
+        return BackgroundStep(isLong: true) { () throws(DiskError) in
+            try SideBySide.run(count: steps.count) { (place: Int) throws(DiskError) in
+                try steps[place].run()
+            }
+        }
+    }
 }
 
 extension LogWriter.FramedPart {
@@ -196,17 +208,22 @@ extension LogWriter {
         of dirty: (files: [any OpenFile], directories: [String])
     ) -> [BackgroundStep] {
         let files = files
-        return dirty.files.map { file in
+        let ofFiles = dirty.files.map { file in
             BackgroundStep { () throws(DiskError) in try file.sync() }
         }
-            + dirty.directories.map { directory in
-                BackgroundStep { () throws(DiskError) in
-                    do throws(DiskError) { try files.syncDirectory(directory) } catch {
-                        // A group that was deleted meanwhile has none.
-                        if !error.isMissing { throw error }
-                    }
+        let ofDirectories = dirty.directories.map { directory in
+            BackgroundStep { () throws(DiskError) in
+                do throws(DiskError) { try files.syncDirectory(directory) } catch {
+                    // A group that was deleted meanwhile has none.
+                    if !error.isMissing { throw error }
                 }
             }
+        }
+        // Their order does not matter: nothing relies on any of them before the checkpoint does.
+        let (all, width) = (ofFiles + ofDirectories, options.syncsAtOnceMax)
+        return stride(from: 0, to: all.count, by: width).map { first in
+            BackgroundStep.sideBySide(Array(all[first..<min(first + width, all.count)]))
+        }
     }
 
     /// The checkpoint found no room: the one before it counts, and with it the write-ahead log.
@@ -247,12 +264,15 @@ extension LogWriter {
     func backgroundSteps(_ steps: ArraySlice<BackgroundStep>, atOnce count: Int = 1) {
         guard !steps.isEmpty else { return }
         backgroundStep { () throws(DiskError) in
+            var done = 0
             for step in steps.prefix(count) {
                 guard !self.hasFailed else { return }
                 try step.run()
+                done += 1
+                if step.isLong { break }
             }
             self.backgroundSteps(
-                steps.dropFirst(count),
+                steps.dropFirst(done),
                 atOnce: min(2 * count, Self.stepsAtOnceMax)
             )
         }

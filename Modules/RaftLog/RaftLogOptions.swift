@@ -49,6 +49,10 @@ public struct RaftLogOptions: Sendable {
     ///
     /// Fewer syncs take some milliseconds, and each holds up the write-ahead log for less.
     public var wholeSyncFilesMin = 64
+    /// How many files a checkpoint syncs at the same time otherwise; default 1, at least 1.
+    ///
+    /// Each further one takes a thread for that time, and their order is left to chance.
+    public var syncsAtOnceMax = 1
     /// Below this free share of the disk no cleaned records are written, in percent; default 5.
     ///
     /// The rest is for what cannot wait.
