@@ -50,11 +50,17 @@ extension LogDirectory {
 
     /// The same for what is being written to the write-ahead log and to segments.
     ///
-    /// Both are written in short turns, so this ends soon however much is queued.
+    /// Both are written in short turns, so this ends soon however much is queued. But it lasts
+    /// while the writer waits for the disk's other work, as for a checkpoint that frees a file.
     public func writesUnderWay() -> DiskWorkUnderWay {
-        let threads = writer.readers.isEmpty ? [] : [writer.executor, writer.segmentExecutor]
-        let writes = DiskWorkUnderWay(threads: threads.count)
-        for thread in threads { thread.run { writes.endOnThread() } }
+        let writer = writer
+        guard !writer.readers.isEmpty else { return DiskWorkUnderWay(threads: 0) }
+        let writes = DiskWorkUnderWay(threads: 2)
+        writer.executor.run {
+            writer.watchedWrites.append(writes)
+            writer.endWatchedWrites()
+        }
+        writer.segmentExecutor.run { writes.endOnThread() }
         return writes
     }
 }

@@ -178,6 +178,8 @@ final class LogWriter: @unchecked Sendable {
     /// A file of the log that somebody has taken away, and the last checkpoint begun by then.
     var lostFile: (path: String, checkpoint: UInt64)?
     var slowSyncs = SlowSyncs()
+    /// Those who have asked for ``LogDirectory/writesUnderWay()`` while the writer waits.
+    var watchedWrites: [DiskWorkUnderWay] = []
     /// What waits for room on the disk.
     var shortage: Shortage = [] { didSet { shortageChanged() } }
     let isShort = Atomic(false)
@@ -263,6 +265,7 @@ final class LogWriter: @unchecked Sendable {
     ///
     /// Whatever else waits for this thread is done between two turns, however busy the writer is.
     private func takeTurn() {
+        defer { endWatchedWrites() }
         let isOver = queue.withLock { queue in
             // What failed in the background comes as a step of its own.
             guard queue.failure == nil, !queue.hasBackgroundFailed else { return true }
@@ -287,6 +290,19 @@ final class LogWriter: @unchecked Sendable {
         }
         // The thread is awake: this costs no more than a look at its list of jobs.
         executor.run { self.takeTurn() }
+    }
+
+    /// Tells those who watch the writes that these get on, unless they wait for another thread.
+    ///
+    /// A wait for room does not count: a full disk has its own reports and remedies.
+    func endWatchedWrites() {
+        guard !watchedWrites.isEmpty else { return }
+        let isStalled = queue.withLock { $0.isStalled }
+        let awaitsSegments = segmentBacklog.withLock { $0.isWriterWaiting }
+        let isHeldUp = isCheckpointing || wal.isMakingSpare || awaitsSegments
+        if isStalled, isHeldUp, !isOutOfRoom { return }
+        for writes in watchedWrites { writes.endOnThread() }
+        watchedWrites = []
     }
 
     /// Waits for a file to write to: what makes one free calls ``resume()``.

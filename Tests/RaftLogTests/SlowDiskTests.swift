@@ -58,6 +58,42 @@ import Testing
         try? harness.close()
         try expectAllEntries(harness.files)
     }
+
+    /// Writes, without a turn for the housekeeper, until a write waits for a free file.
+    private func fillLog(_ harness: Harness, _ log: GroupLog) throws {
+        for _ in 0..<100 {
+            let done = Box<Result<Void, RaftLogError>>()
+            let write = try harness.prepare(log, term: 1, [makeBatch(bytes: 10_000)])
+            harness.directory.submit([write]) { done.set($0) }
+            harness.runWriters()
+            if done.value == nil { return }
+        }
+        Issue.record("the write-ahead log never became full")
+    }
+
+    @Test func `writes that wait for a free file are still under way`() throws {
+        let harness = try Harness(hasReaders: true)
+        let log = try harness.create(1001)
+        let early = harness.directory.writesUnderWay()
+        try fillLog(harness, log)
+        #expect(early.haveEnded)
+        let late = harness.directory.writesUnderWay()
+        harness.directory.tryAgain()
+        harness.runWriters()
+        #expect(!late.haveEnded)
+        harness.run()
+        #expect(late.haveEnded)
+    }
+
+    @Test func `writes that wait for room do not hang`() throws {
+        let harness = try Harness(hasReaders: true)
+        let log = try harness.create(1001)
+        harness.files.setCapacity(harness.files.usedBytes)
+        try fillLog(harness, log)
+        let writes = harness.directory.writesUnderWay()
+        while harness.writer.runOne() || harness.segments.runOne() || harness.reader.runOne() {}
+        #expect(writes.haveEnded)
+    }
 }
 
 /// The threads that have come by.
