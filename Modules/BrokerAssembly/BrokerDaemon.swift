@@ -59,6 +59,8 @@ public final class BrokerDaemon: Sendable {
         var line = "starting"
         var health = ClusterHealth()
         var isServing = false
+        /// When the services began to stop.
+        var stopStart: ContinuousClock.Instant?
     }
 
     /// What the system must allow a broker with these settings.
@@ -182,14 +184,19 @@ public final class BrokerDaemon: Sendable {
         options.segmentBacklogBytesMax = max(4 << 20, options.segmentBacklogBytesMax / count)
     }
 
-    /// Stops the Raft groups and closes the data directories.
+    /// So long after its beginning a stop waits for the disks; the whole stop may take 25 seconds.
+    private static let closeTime = Duration.seconds(20)
+
+    /// Stops the Raft groups and closes the data directories, as far as there is time for that.
     public func closeLog() async {
         guard let parts = recovered.parts else { return }
         // Failures must be stored before the process ends. They are stored again here, because the
         // start may have overwritten them.
         for path in failedDirectories.withLock({ $0 }) { try? await parts.state.failed(path) }
         await parts.broker.storeMetadata()
-        await parts.raft.close()
+        let start = status.withLock { $0.stopStart } ?? ContinuousClock.now
+        let isClosed = await parts.raft.close(until: start + Self.closeTime)
+        if !isClosed { common.warnOfSlowStop() }
     }
 
     // MARK: Listeners
@@ -243,6 +250,7 @@ public final class BrokerDaemon: Sendable {
     /// Hands the leaderships over, and closes the listeners for Kafka clients.
     public func stopServing() async {
         status.withLock { $0.isServing = false }
+        status.withLock { $0.stopStart = ContinuousClock.now }
         await moveLeadersAway()
         await clients.close()
         await recovered.parts?.broker.shutdown()

@@ -324,6 +324,9 @@ public final class CommonParts<RoleSettings: DaemonSettings>: Sendable {
         LogLines.memoryLimitLow(shortage, logger)
     }
 
+    /// Logs that a stop does not wait for the disk any longer.
+    public func warnOfSlowStop() { LogLines.logLeftOpen(logger) }
+
     /// From which of this machine's addresses other daemons are called.
     var peerSource: SocketAddress? {
         sourceAddress(advertised: settings.advertisedPeer, listener: settings.peerListener)

@@ -59,6 +59,16 @@ enum LogLines {
         )
     }
 
+    static func logLeftOpen(_ logger: Logger) {
+        logger.warning(
+            """
+            The disk is too slow to finish its work in the time of a stop. All that was \
+            acknowledged is stored, and the next start does the rest. Look at the disk: dmesg; \
+            iostat -x 1
+            """
+        )
+    }
+
     static func tokenKeysRefused(_ error: any Error, _ logger: Logger) {
         logger.error("The keys that tokens are checked with stay as they were: \(error)")
     }

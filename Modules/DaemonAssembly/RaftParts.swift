@@ -117,4 +117,27 @@ public struct RaftParts: Sendable {
             }
         }
     }
+
+    /// Does the same, but waits only until a deadline; whether everything was done by then.
+    ///
+    /// The process may end without the rest, as in a crash: all that was acknowledged is durable
+    /// in the write-ahead log, and the last checkpoint only spares the next start some work.
+    public func close(until deadline: ContinuousClock.Instant) async -> Bool {
+        let (results, result) = AsyncStream.makeStream(of: Bool.self)
+        Task {
+            await close()
+            result.yield(true)
+        }
+        let timer = Task {
+            try? await Task.sleep(until: deadline, clock: ContinuousClock())
+            result.yield(false)
+        }
+        defer { timer.cancel() }
+        // In a task of its own: a caller that is cancelled must wait all the same.
+        let first = Task { () -> Bool in
+            for await isDone in results { return isDone }
+            return false
+        }
+        return await first.value
+    }
 }

@@ -1,5 +1,7 @@
 import Certificates
 import Console
+import Disk
+import Dispatch
 import Foundation
 import InterBroker
 import InterBrokerProtocol
@@ -80,6 +82,24 @@ import Testing
         let again = try await open(try makeParts())
         #expect(again.directory.directoryID == raft.directory.directoryID)
         await again.close()
+    }
+
+    @Test func `a stop waits for a slow disk only until its deadline`() async throws {
+        let common = try makeParts()
+        let raft = try await open(common)
+        let disk = DispatchSemaphore(value: 0)
+        common.threads.writer.run { disk.wait() }
+        let isClosed = await raft.close(until: ContinuousClock.now)
+        disk.signal()
+        #expect(!isClosed)
+        // The folder must not be removed under the checkpoint.
+        while true {
+            if (try? RealFiles().lock(data)) != nil { break }
+            try await Task.sleep(for: .milliseconds(10))
+        }
+        let again = try await open(try makeParts())
+        let isClosedInTime = await again.close(until: ContinuousClock.now + .seconds(600))
+        #expect(isClosedInTime)
     }
 
     @Test func `a write to a halted log does not decide the exit status`() async {
