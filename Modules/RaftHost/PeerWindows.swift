@@ -35,6 +35,14 @@ struct PeerWindows {
         return peers[place].window
     }
 
+    /// How many bytes each of so many groups may read for a daemon; no limit unless it has one.
+    ///
+    /// A window alone is too wide: it leaves nothing for the groups that have not sent yet.
+    func share(at owner: Int32, among groups: Int) -> Int {
+        let window = peers.first { $0.owner == owner }?.window ?? Int.max
+        return window == .max ? window : min(window, budget / groups)
+    }
+
     /// Sets the windows for the next tick; called when all groups are counted.
     mutating func endTick() {
         for place in peers.indices {

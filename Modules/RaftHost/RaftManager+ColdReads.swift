@@ -23,7 +23,7 @@ extension RaftManager {
                     if !catchUps.hasBalance { catchUps.isBlocked = false }
                 }
             } else {
-                self.read(read) { _ in }
+                self.read(read, bytesMax: bytes) { _ in }
             }
         }
     }
@@ -64,7 +64,7 @@ extension RaftManager {
         // What it really takes is known when it returns. One that goes without a balance is free:
         // all other replicas would wait until the debt for a whole log is paid.
         if hasBalance { catchUps.spend(read.bytes) }
-        self.read(read) { [self] bytes in
+        self.read(read, bytesMax: bytesMax(of: read)) { [self] bytes in
             if hasBalance { catchUps.spend(bytes - read.bytes) }
             metrics.catchUpBytes.add(bytes)
             if catchUps.count > 0, !catchUps.isBlocked { readForCatchUps() }
@@ -83,15 +83,34 @@ extension RaftManager {
         return hasBalance || replica.needsThoseBehind ? .go : .wait
     }
 
+    /// How many bytes a read for replicas that lag may take now; it always takes one entry.
+    ///
+    /// Both ends keep what is read until the replica's disk has it, and all groups may lag at once.
+    private func bytesMax(of read: ColdRead) -> Int {
+        let replica = read.replica
+        // After an election, a short probe could delay the first commit by a round trip.
+        if replica.needsThoseBehind { return read.bytes }
+        var most = 0
+        for node in replica.waiting(for: read.from) {
+            // No window counts a probe, and one entry is enough to find where the logs match. But a
+            // full replica might take that one, and then be sent a whole window in vain.
+            let isProbed = replica.core.progress(of: node)?.state == .probe
+            if isProbed, hasRoom(on: node, for: replica) { continue }
+            // The window may have shrunk while the read waited.
+            most = max(most, peerWindows.share(at: node.owner, among: catchUps.count + 1))
+        }
+        return min(read.bytes, most)
+    }
+
     /// Reads entries; `done` learns how many bytes they have, on the event loop.
-    private func read(_ read: ColdRead, done: @escaping (_ bytes: Int) -> Void) {
+    private func read(_ read: ColdRead, bytesMax: Int, done: @escaping (_ bytes: Int) -> Void) {
         let bound = NIOLoopBound((self, read, done), eventLoop: eventLoop)
         let loop = eventLoop
         read.replica.directory.readEntries(
             read.replica.id,
             from: read.from,
             to: read.to,
-            maxBytes: read.bytes
+            maxBytes: bytesMax
         ) { result in
             loop.execute {
                 let (manager, read, done) = bound.value

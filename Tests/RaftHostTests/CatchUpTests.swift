@@ -55,6 +55,19 @@ import Testing
             cluster.appends.filter { $0.lane == lane && $0.message.to == late.node }
                 .reduce(0) { $0 + $1.message.entries.reduce(0) { $0 + $1.payload.count } }
         }
+
+        /// How many entries each append had that went to the late host so far, if it had any.
+        var entryCounts: [Int] {
+            let appends = cluster.appends.filter { $0.message.to == late.node }
+            return appends.map { $0.message.entries.count }.filter { $0 > 0 }
+        }
+
+        /// Starts the late host with a disk that writes nothing, so that it answers no probe.
+        func startStuck() throws {
+            leader.manager?.peerUnreachable(1001, late.node)
+            try cluster.start(late)
+            late.isDiskStuck = true
+        }
     }
 
     @Test func `old entries go on a lane of their own, and what is fresh goes live again`() throws {
@@ -278,5 +291,67 @@ import Testing
         }
         #expect(keptCount == 0)
         #expect(lag.cluster.run(ticks: 200) { lag.count == 100 })
+    }
+
+    @Test func `a probe has only one old entry`() throws {
+        let lag = try Lag(batches: 50)
+        try lag.startStuck()
+        #expect(lag.cluster.run { !lag.entryCounts.isEmpty })
+        #expect(lag.entryCounts.first == 1)
+        #expect(lag.metric(.raftCatchUpBytes) < 2 << 10)
+        lag.late.isDiskStuck = false
+        #expect(lag.cluster.run { lag.count == 50 })
+        #expect(lag.entryCounts.max() == 3)
+    }
+
+    @Test func `a probe is full if the group has no majority else`() throws {
+        let lag = try Lag(batches: 50)
+        let replica = try #require(lag.cluster.replica(lag.leader))
+        lag.cluster.fullCatchUps = [lag.late.owner]
+        try lag.startStuck()
+        lag.cluster.kill(lag.other)
+        #expect(lag.cluster.run { replica.needsThoseBehind })
+        lag.cluster.fullCatchUps = []
+        #expect(lag.cluster.run { !lag.entryCounts.isEmpty })
+        #expect(lag.entryCounts.first == 3)
+    }
+
+    @Test func `reads that have waited keep to the window of a slow daemon`() throws {
+        let cluster = HostCluster()
+        cluster.configure = { host, log in
+            host.catchUpBytesPerSecond = 10 * (4 << 10)
+            host.messageBytesMax = 8 << 10
+            host.peerInflightBytesMax = 8 << 10
+            log.tailCacheBytes = 1 << 10
+        }
+        let groups = (0..<24).map { RaftGroupID(1001 + UInt64($0)) }
+        for group in groups { try cluster.startGroup(group) }
+        let late = cluster.hosts[2]
+        cluster.kill(late)
+        #expect(cluster.run(ticks: 200) { groups.allSatisfy { cluster.leaders($0).count == 1 } })
+        let text = String(repeating: "x", count: 1 << 10)
+        for _ in 0..<30 {
+            for group in groups {
+                let leader = try #require(cluster.leaders(group).first)
+                cluster.replica(leader, group)?.propose(batch(text), .committed) { _ in }
+            }
+            cluster.settle()
+        }
+        func allHave(_ count: Int) -> Bool {
+            groups.allSatisfy { (late.machines[$0]?.texts.count ?? 0) >= count }
+        }
+        func readBytes() -> Int {
+            cluster.hosts.map { Int($0.registry.value(.raftCatchUpBytes) ?? 0) }.reduce(0, +)
+        }
+        try cluster.start(late)
+        #expect(cluster.run(ticks: 300) { allHave(1) })
+        late.isDiskStuck = true
+        let before = readBytes()
+        _ = cluster.run(ticks: 100) { false }
+        // Each group has asked for 8 KiB while its window was still wide.
+        let bytes = readBytes() - before
+        #expect(bytes < groups.count * (5 << 10), "\(bytes) bytes")
+        late.isDiskStuck = false
+        #expect(cluster.run(ticks: 600) { allHave(30) })
     }
 }

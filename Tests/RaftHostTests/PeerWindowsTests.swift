@@ -32,6 +32,15 @@ import Testing
         #expect(tick(&windows, [900, 500, 100] + quiet) == 400)
     }
 
+    @Test func `reads share the budget of a daemon only while it is limited`() {
+        var windows = PeerWindows(budget: 1_000)
+        #expect(windows.share(at: 2, among: 10) == Int.max)
+        #expect(tick(&windows, [900, 900]) == 500)
+        #expect(windows.share(at: 2, among: 1) == 500)
+        #expect(windows.share(at: 2, among: 10) == 100)
+        #expect(windows.share(at: 3, among: 10) == Int.max)
+    }
+
     @Test func `a window is never closed`() {
         var windows = PeerWindows(budget: 0)
         #expect(tick(&windows, [5, 5, 5]) == 1)
