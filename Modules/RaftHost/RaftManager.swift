@@ -345,7 +345,9 @@ extension RaftManager {
     private func send(_ message: Message, of replica: Replica) {
         // Messages that were made before the damage was found cannot be trusted either.
         guard !replica.isSuspect else { return }
-        if message.type == .append, !replica.admitAppend(message) { return }
+        if message.type == .append {
+            guard replica.admitProbe(message), replica.admitAppend(message) else { return }
+        }
         if message.type == .preVote || message.type == .preVoteResponse {
             var message = message
             replica.core.tellCommit(replica.log.confIndex, in: &message)

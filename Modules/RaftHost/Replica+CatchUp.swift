@@ -12,10 +12,35 @@ extension Replica {
         let node: NodeID
         /// Messages in a row that carried entries from memory.
         var recentMessages = 0
+        /// The entry with which its last probe began, and the tick when that was sent.
+        var probe: (first: LogIndex, tick: UInt64)?
     }
 
     /// After so many messages with recent entries in a row a replica changes lanes at once.
     private static let recentMessagesMax = 64
+
+    /// So many ticks a probe with old entries is not repeated: 1 s.
+    private static let probePauseTicks: UInt64 = 10
+
+    /// Whether an append is worth sending: not if it repeats a recent probe with old entries.
+    ///
+    /// The core repeats a probe with each heartbeat, but the answer waits for the replica's disk.
+    func admitProbe(_ message: Message) -> Bool {
+        let first: LogIndex = message.index + 1
+        guard !log.isInMemory(first), !message.entries.isEmpty,
+            core.progress(of: message.to)?.state == .probe, !needsThoseBehind
+        else { return true }
+        let now = manager.ticks
+        guard let place = catchingUp.firstIndex(where: { $0.node == message.to }) else {
+            catchingUp.append(CatchUp(node: message.to, probe: (first, now)))
+            return true
+        }
+        if let last = catchingUp[place].probe, last.first == first {
+            guard now >= last.tick + Self.probePauseTicks else { return false }
+        }
+        catchingUp[place].probe = (first, now)
+        return true
+    }
 
     /// Which stream a message takes.
     ///

@@ -304,6 +304,14 @@ import Testing
         #expect(lag.entryCounts.max() == 3)
     }
 
+    @Test func `a probe with old entries is repeated once a second`() throws {
+        let lag = try Lag(batches: 50)
+        try lag.startStuck()
+        #expect(lag.cluster.run { !lag.entryCounts.isEmpty })
+        _ = lag.cluster.run(ticks: 25) { false }
+        #expect(lag.entryCounts.count == 3)
+    }
+
     @Test func `a probe is full if the group has no majority else`() throws {
         let lag = try Lag(batches: 50)
         let replica = try #require(lag.cluster.replica(lag.leader))
