@@ -103,6 +103,7 @@ final class PendingShareFetch: WaitingFetch {
                 endSoon()
                 return visit(stop + 1)
             }
+            exchange.takeOver(bytes: ShareVisit.bytes(of: finds))
             for (place, find) in finds { note(find, at: place) }
             guard let first = finds.first(where: { !$0.find.locked.isEmpty }) else {
                 return visit(stop + 1)
@@ -235,7 +236,14 @@ private final class ShareVisit {
     private func end() {
         missing -= 1
         guard missing == 0 else { return }
-        memory.change(by: -extraBytes)
-        answer(finds.filter { $0.find.error != .none || !$0.find.locked.isEmpty })
+        // The records stay counted: the connection's shard may be late in taking them.
+        let told = finds.filter { $0.find.error != .none || !$0.find.locked.isEmpty }
+        memory.change(by: Self.bytes(of: told) - extraBytes)
+        answer(told)
+    }
+
+    /// The memory that is counted for the answer of a visit, and that its receiver gives back.
+    static func bytes(of finds: [Find]) -> Int {
+        finds.reduce(0) { $0 + $1.find.records.readableBytes }
     }
 }

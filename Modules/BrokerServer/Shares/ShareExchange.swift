@@ -20,6 +20,8 @@ final class ShareExchange {
     private var indexes: [SharePlace: Int] = [:]
     /// What has not ended; the first one is the handler itself.
     private var missing = 1
+    /// What is counted as clients' memory for the records that were found, in bytes.
+    private var heldBytes = 0
     private let answer: (ShareExchange) -> Void
     /// The topic that was looked up last.
     private var known: (id: UniqueID, topic: Result<TopicInfo, KafkaError>)?
@@ -40,8 +42,14 @@ final class ShareExchange {
     /// It has ended.
     func end() {
         missing -= 1
-        if missing == 0 { answer(self) }
+        guard missing == 0 else { return }
+        answer(self)
+        // From now on the connection counts the records, as part of its answer.
+        broker.memory.change(by: -heldBytes)
     }
+
+    /// Keeps records counted until the answer, which may wait for acknowledgements.
+    func takeOver(bytes: Int) { heldBytes += bytes }
 
     /// Lets a partition stand in the answer, and changes what is said of it.
     func tell(of place: SharePlace, _ change: (inout Outcome) -> Void = { _ in }) {

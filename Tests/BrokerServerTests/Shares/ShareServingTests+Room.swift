@@ -224,4 +224,36 @@ extension ShareServingTests {
         try await eventually { try await broker.reference.run { $0.memory.held } == 0 }
         try await broker.stop()
     }
+
+    @Test func `records that are locked count until their answer is made`() async throws {
+        let (broker, client) = try await start()
+        try await produce(client, testBatch([String(repeating: "x", count: 200_000)]))
+        let topic = try await ShareMember("1", broker).requests.topic
+        let unanswered = try await broker.reference.run { broker -> NIOLoopBound<ShareExchange>? in
+            guard let connection = broker.clients.connections.values.first else { return nil }
+            let request = KafkaRequest(
+                api: .shareFetch,
+                version: 2,
+                correlationID: 1,
+                clientID: "",
+                connection: connection,
+                slot: 0,
+                memory: 0,
+                arrival: .now()
+            )
+            let session = ShareSession(group: "g", member: "1", user: .anonymous, broker)
+            _ = session.change(adding: [SharePlace(topic: topic, partition: 0)], forgetting: [])
+            let exchange = ShareExchange(request, session, answer: { _ in })
+            let wish = ShareWish(group: "g", holder: 1, recordsMax: 1, bytesMax: 1, isExact: true)
+            PendingShareFetch(exchange, wish, wait: .seconds(3_600)).start()
+            return NIOLoopBound(exchange, eventLoop: broker.eventLoop)
+        }
+        let exchange = try #require(unanswered)
+        try await eventually { try await broker.reference.run { $0.shard.shares.fetches.isEmpty } }
+        let held = try await broker.reference.run { $0.memory.held }
+        #expect(held >= 200_000)
+        try await broker.reference.run { _ in exchange.value.end() }
+        try await eventually { try await broker.reference.run { $0.memory.held } == 0 }
+        try await broker.stop()
+    }
 }
