@@ -94,7 +94,8 @@ final class PendingShareFetch: WaitingFetch {
         let isSpared = broker.memory.isSpared(connection)
         connection.reserve(wish.bytesMax)
         broker.ask(stops[stop].shard) { broker, answer in
-            guard isSpared || !broker.memory.isFarOverBudget else { return answer(nil) }
+            // Many fetches may have begun, or been woken, before the first of their reads counted.
+            guard isSpared || !broker.memory.isExhausted else { return answer(nil) }
             ShareVisit(broker, sources, for: wish, of: id, answer: { answer($0) }).goOn()
         } then: { [self] (finds: [ShareVisit.Find]?) in
             connection.reserve(-wish.bytesMax)

@@ -274,17 +274,17 @@ extension ShareServingTests {
     }
 
     @Test func `a fetch that finds no memory does not wait until its deadline`() async throws {
-        let (broker, _) = try await start()
+        let (broker, _) = try await start(change: { $0.limits.memoryMax = 64 << 20 })
         let member = try await ShareMember("1", broker)
         let fetch = member.requests.fetch(wait: 3_600_000)
         let waiting = member.client.send(TestClient.frame(.shareFetch, 2, fetch))
         try await eventually { try await broker.reference.run { !$0.shard.shares.fetches.isEmpty } }
         try await broker.reference.run { broker in
-            broker.memory.change(by: 1 << 30)
+            broker.memory.change(by: 48 << 20)
             for parked in Array(broker.shard.shares.fetches.values) { parked.wake() }
         }
         try await eventually { try await broker.reference.run { $0.shard.shares.fetches.isEmpty } }
-        try await broker.reference.run { $0.memory.change(by: -(1 << 30)) }
+        try await broker.reference.run { $0.memory.change(by: -(48 << 20)) }
         #expect(try await got(waiting).isEmpty)
         try await broker.stop()
     }
