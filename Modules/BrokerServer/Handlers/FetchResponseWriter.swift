@@ -216,3 +216,49 @@ struct FetchResponseWriter {
         }
     }
 }
+
+// MARK: Share fetches
+
+extension FetchResponseWriter {
+    private typealias Shared = ShareFetchResponse.ShareFetchableTopicResponse.PartitionData
+
+    /// Writes the body of a ShareFetchResponse, versions 1 and 2, as the generated codec does.
+    mutating func write(shareFetch response: ShareFetchResponse) {
+        let version = version
+        writer.writeInteger(response.throttleTimeMs)
+        writer.writeError(response.errorCode)
+        writer.writeErrorMessage(response.errorMessage, flexible: true)
+        writer.writeInteger(response.acquisitionLockTimeoutMs)
+        writer.writeLength(response.responses.count, flexible: true)
+        for topic in response.responses {
+            writer.writeUUID(topic.topicId)
+            writer.writeLength(topic.partitions.count, flexible: true)
+            for partition in topic.partitions { write(shared: partition) }
+            writer.writeUnsignedVarint(0)
+        }
+        writer.writeArray(response.nodeEndpoints, flexible: true) { inner, node in
+            node.write(to: &inner, version: version)
+        }
+        writer.writeUnsignedVarint(0)
+        if writer.hasError { hasError = true }
+    }
+
+    private mutating func write(shared partition: Shared) {
+        let version = version
+        let records = partition.records ?? ByteBuffer()
+        writer.writeInteger(partition.partitionIndex)
+        writer.writeError(partition.errorCode)
+        writer.writeErrorMessage(partition.errorMessage, flexible: true)
+        writer.writeInteger(partition.acknowledgeErrorCode)
+        writer.writeErrorMessage(partition.acknowledgeErrorMessage, flexible: true)
+        partition.currentLeader.write(to: &writer, version: version)
+        writer.writeLength(records.readableBytes, flexible: true)
+        // Behind large records a new writer begins, which knows nothing of earlier errors.
+        if writer.hasError { hasError = true }
+        append(records)
+        writer.writeArray(partition.acquiredRecords, flexible: true) { inner, acquired in
+            acquired.write(to: &inner, version: version)
+        }
+        writer.writeUnsignedVarint(0)
+    }
+}

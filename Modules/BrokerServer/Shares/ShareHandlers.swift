@@ -221,7 +221,10 @@ extension ShareHandlers {
             (node.host, node.port) = (address.host, Int32(address.port))
             return node
         }
-        exchange.request.answer { response.write(to: &$0, version: exchange.request.version) }
+        let request = exchange.request
+        var writer = FetchResponseWriter(writer: request.startResponse(), version: request.version)
+        writer.write(shareFetch: response)
+        request.answer(writer.finish())
     }
 
     private static func answerAcknowledge(_ exchange: ShareExchange) {

@@ -73,7 +73,8 @@ extension ShareLeader {
             case .success(let bytes) where bytes.readableBytes > 0:
                 let batches = bytes.recordBatches
                 choose(in: batches, from: next.offset, for: wish, rules) { [self] step in
-                    lock(step, in: batches, for: wish, isFirst: isFirst, rules, decided, completion)
+                    let read = (bytes: bytes, batches: batches)
+                    lock(step, in: read, for: wish, isFirst: isFirst, rules, decided, completion)
                 }
             case .success: end(ShareFind(error: .kafkaStorageError))
             // Retention was faster, and has moved the group on.
@@ -123,7 +124,7 @@ extension ShareLeader {
 
     private func lock(
         _ step: ShareStep?,
-        in batches: [(header: RecordBatchHeader, bytes: ByteBuffer)],
+        in read: (bytes: ByteBuffer, batches: [(header: RecordBatchHeader, bytes: ByteBuffer)]),
         for wish: ShareWish,
         isFirst: Bool,
         _ rules: ShareRules,
@@ -139,12 +140,19 @@ extension ShareLeader {
         if step.isAlone, rules.deliveriesMax > 3 { preferringNew.insert(wish.group) }
         var find = ShareFind(locked: step.changes.filter { $0.lock != nil }, isAlone: step.isAlone)
         var rest = find.locked[...]
-        for batch in batches {
+        var given: [ByteBuffer] = []
+        for batch in read.batches {
             rest = rest.drop { $0.last < batch.header.baseOffset.rawValue }
             guard let run = rest.first, run.first <= batch.header.lastOffset.rawValue else {
                 continue
             }
-            find.records.writeImmutableBuffer(batch.bytes)
+            given.append(batch.bytes)
+        }
+        // Only a part is copied: it would keep the whole buffer alive, and count far less.
+        if given.reduce(0, { $0 + $1.readableBytes }) == read.bytes.readableBytes {
+            find.records = read.bytes
+        } else {
+            for bytes in given { find.records.writeImmutableBuffer(bytes) }
         }
         // The answer of a step that fails at once has to come after the decision.
         var (isDecided, early) = (false, ShareFind?.none)
