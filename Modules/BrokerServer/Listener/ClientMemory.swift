@@ -63,6 +63,10 @@ final class ClientMemory {
         }
     }
     private var favoredSince = NIODeadline.now()
+    /// The connection that was favored last, until it holds nothing any more.
+    private var lastFavored: ObjectIdentifier?
+    /// Whether it has given everything back, so that the next one need not wait for a tick.
+    private var mayFavorEarly = false
     /// Rises with each look at which a short request waits, and falls with each other look.
     private var shortageLooks = 0
     /// From this count on, memory lacks for longer than a burst.
@@ -166,6 +170,10 @@ final class ClientMemory {
     func change(by bytes: Int, of connection: KafkaConnection) {
         if let address = crowding.address, address == connection.peer { crowding.change(by: bytes) }
         if connection.isForgotten { changeLeftBehind(by: bytes, of: connection.peer) }
+        if lastFavored == ObjectIdentifier(connection), connection.heldBytes == 0 {
+            lastFavored = nil
+            mayFavorEarly = true
+        }
         change(by: bytes)
     }
 
@@ -251,18 +259,26 @@ extension ClientMemory {
         if untold != 0 { tellOthers() }
         if let favored { counts.favoredBytes.store(favored.heldBytes, ordering: .relaxed) }
         guard !waiting.isEmpty else { return }
+        favorWaiting(countMax: Self.wakesMax, at: now)
+        scheduleWake()
+    }
+
+    /// Favors waiting connections one after the other, while each finishes its request at once.
+    private func favorWaiting(countMax: Int, at now: NIODeadline) {
+        var count = 0
         for _ in 0..<min(waiting.count, Self.wakesMax) where favored == nil && held < budget {
-            guard let first = waiting.popFirst() else { break }
+            guard count < countMax, let first = waiting.popFirst() else { break }
             if first.isClosed { continue }
             if first.mayBeFavored, SharedLimits.begin(counts.isFavoring) {
                 favored = first
                 favoredSince = now
+                lastFavored = ObjectIdentifier(first)
+                count += 1
                 first.memoryIsFree()
             } else {
                 waiting.append(first)
             }
         }
-        scheduleWake()
     }
 
     /// Notes a trouble if requests have had to wait for a while; called once a second.
@@ -289,6 +305,12 @@ extension ClientMemory {
 
     private func wake() {
         isWakeScheduled = false
+        // Half-read requests can fill all memory, and then only the favored one ends. With one for
+        // each tick, a crowd of them would be closed before it is their turn.
+        if mayFavorEarly {
+            mayFavorEarly = false
+            favorWaiting(countMax: 1, at: .now())
+        }
         for _ in 0..<min(waiting.count, Self.wakesMax) {
             guard let connection = waiting.popFirst() else { return }
             if connection.isClosed { continue }

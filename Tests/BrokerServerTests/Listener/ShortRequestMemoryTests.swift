@@ -145,4 +145,35 @@ import Testing
         #expect(answers == Self.count + 1)
         #expect(manual.broker.memory.held == 0)
     }
+
+    @Test func `half-read fetches follow each other without a tick when memory is full`() throws {
+        let manual = try ManualBroker(options: { $0.limits.memoryMax = 4 << 20 })
+        defer { manual.close() }
+        manual.createTopic("t")
+        let memory = manual.broker.memory
+        // This is more than the shared memory, and less than the budget.
+        memory.change(by: 2 << 20)
+        var fetch = ServingTests.fetchRequest("t", 0)
+        fetch.topics[0].partitions = Array(repeating: fetch.topics[0].partitions[0], count: 700)
+        let frame = TestClient.frame(.fetch, 11, fetch)
+        let beginning = ByteBuffer(bytes: frame.readableBytesView.prefix(12_000))
+        let rest = ByteBuffer(bytes: frame.readableBytesView.dropFirst(12_000))
+        var clients: [(channel: EmbeddedChannel, connection: KafkaConnection)] = []
+        for _ in 0..<3 {
+            let channel = try manual.connect()
+            manual.receive(beginning, on: channel)
+            channel.read()
+            let connection = try channel.pipeline.syncOperations.handler(type: KafkaConnection.self)
+            clients.append((channel, connection))
+        }
+        try #require(memory.waitingCount == 3)
+        manual.broker.clients.tick(1, at: .now())
+        for _ in clients {
+            let favored = clients.filter { memory.isFavored($0.connection) }
+            try #require(favored.count == 1)
+            manual.receive(rest, on: favored[0].channel)
+            Self.passTurns(manual)
+            #expect(try manual.answers(on: favored[0].channel).readableBytes > 0)
+        }
+    }
 }
