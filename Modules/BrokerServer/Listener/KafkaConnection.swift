@@ -456,7 +456,8 @@ extension KafkaConnection {
     private func watch() {
         guard !isWatched, requestStart != nil || unsentBytes > 0 || isLoggingIn else { return }
         isWatched = true
-        taken = ReadingMark(time: lastActivity, taken: takenBytes, on: context?.channel)
+        // The time for an answer begins now: its request may have waited long.
+        taken = ReadingMark(time: .now(), taken: takenBytes, on: context?.channel)
         broker.watch.add(self)
     }
 
