@@ -476,7 +476,7 @@ extension RaftManager: RaftMessageSink {
             let candidates = replica.voters.filter { $0.owner != owner }
             // Groups begin with different replicas, so that leaders spread.
             let place = candidates.firstIndex(of: replica.node.id) ?? 0
-            let turn = Int(replica.id.rawValue % UInt64(max(candidates.count, 1)))
+            let turn = spreadPlace(of: replica, among: max(candidates.count, 1))
             replica.ticksToCampaign =
                 2 * ((place + candidates.count - turn) % max(candidates.count, 1))
             // Those with room come first.

@@ -225,6 +225,15 @@ extension RaftManager {
 
     /// One of some replicas; groups choose different ones, so that leaders spread.
     func spreadSuccessor(of replica: Replica, among able: [NodeID]) -> NodeID? {
-        able.isEmpty ? nil : able[Int(replica.id.rawValue % UInt64(able.count))]
+        able.isEmpty ? nil : able[spreadPlace(of: replica, among: able.count)]
+    }
+
+    /// Which of so many replicas comes first in a group; every daemon finds the same one.
+    ///
+    /// Of four brokers each leads every fourth group, so its ids are all odd or all even. The
+    /// order therefore shifts by one after every eight ids.
+    func spreadPlace(of replica: Replica, among count: Int) -> Int {
+        let id = replica.id.rawValue
+        return Int((id &+ id / 8) % UInt64(count))
     }
 }

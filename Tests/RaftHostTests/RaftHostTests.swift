@@ -199,6 +199,24 @@ import Testing
         #expect(cluster.run(ticks: 6) { cluster.leaders().contains { $0 !== old } })
     }
 
+    @Test func `both followers get groups of a lost leader that led every fourth one`() throws {
+        let cluster = HostCluster()
+        let (old, others) = (cluster.hosts[0], Array(cluster.hosts.dropFirst()))
+        let groups = (UInt64(0)..<8).map { RaftGroupID(1001 + 4 * $0) }
+        for group in groups {
+            try cluster.startGroup(group)
+            old.manager?.campaign(group)
+            #expect(cluster.waitForLeader(group) === old)
+        }
+        cluster.kill(old)
+        for host in others { host.manager?.peerDisconnected(old.owner) }
+        #expect(cluster.run { groups.allSatisfy { cluster.leaders($0).count == 1 } })
+        let counts = others.map { host in
+            groups.filter { cluster.leaders($0).first === host }.count
+        }
+        #expect(counts == [4, 4])
+    }
+
     @Test func `two candidates that share the votes try again soon`() throws {
         let cluster = HostCluster()
         try cluster.startGroup()
