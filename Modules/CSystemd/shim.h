@@ -3,6 +3,7 @@
 #define SD_JOURNAL_SUPPRESS_LOCATION 1
 #include <malloc.h>
 #include <sys/eventfd.h>
+#include <sys/signalfd.h>
 #include <systemd/sd-bus.h>
 #include <systemd/sd-daemon.h>
 #include <systemd/sd-journal.h>

@@ -48,6 +48,8 @@ public struct DaemonRunner: Sendable {
     public var failTimeout: Duration = .seconds(5)
     /// Whether the process's signals are taken; tests leave them alone.
     public var takesSignals = true
+    /// Why the system does not let the process take signals; nil if it does.
+    var signalRefusal: @Sendable () -> String? = { SignalDescriptors.refusal() }
 
     private let logger: Logger
 
@@ -62,6 +64,12 @@ public struct DaemonRunner: Sendable {
     ///
     /// Returns in any case: services that hang are left behind after a time.
     public func run() async -> ExitStatus {
+        // A daemon that hears no SIGTERM would be killed at each stop, without a handover.
+        if takesSignals, let refusal = signalRefusal() {
+            let reason = "it cannot take signals (signalfd: \(refusal))"
+            LogLines.failed(name, DaemonFailure(status: .failure, reason: reason), logger)
+            return .failure
+        }
         let supervisor = Supervisor(
             notifier: notifier,
             progress: progress,

@@ -51,6 +51,16 @@ import Testing
         #expect(story.contains("log stopped"))
     }
 
+    @Test func `a daemon that would not hear signals does not start`() async {
+        #expect(SignalDescriptors.refusal() == nil)
+        var runner = recorder.runner([recorder.service("log") {}])
+        runner.takesSignals = true
+        runner.signalRefusal = { "Operation not permitted" }
+        #expect(await runner.run() == .failure)
+        let reason = "it cannot take signals (signalfd: Operation not permitted)"
+        #expect(recorder.story == ["critical: testd ends with status 1: \(reason)"])
+    }
+
     @Test func `a service that fails later ends the daemon with its status`() async {
         let runner = recorder.runner([
             recorder.service("log"),
