@@ -9,10 +9,13 @@ import Synchronization
 /// Keeps the logs of a shard's partitions from growing for ever: ends segments, forgets records,
 /// and cleans the logs of compacted partitions one after the other.
 ///
+/// It also lets the partitions forget their idle producers.
 /// - Thread: the shard's event loop.
 final class LogUpkeep {
     /// How many logs get a command at each look.
     private static let logCommandsMax = 100
+    /// After so many producers a look leaves the other partitions to the next one.
+    private static let producersAtOnceMax = 20_000
     /// The pause after a failed cleaning in milliseconds; it doubles with each further failure.
     private static let pauseAfterFailure: Int64 = 60_000
     /// The same after a cleaning that found no saved state with which the log could begin.
@@ -56,6 +59,20 @@ final class LogUpkeep {
             if partitions[tendedPlace].tend(now: time ?? now, mayExpire: time != nil) {
                 commands += 1
             }
+        }
+    }
+
+    /// Lets so many seconds pass for the partitions' producers, and forgets those that expire.
+    func expireProducers(after seconds: Int) {
+        var looked = 0
+        // Time without a leader does not count: a producer may be waiting to repeat a batch.
+        for partition in shard.table.all where partition.leadership.leader != .none {
+            partition.producers.expiry.pass(seconds: seconds)
+            guard partition.producers.expiry.isDue, looked < Self.producersAtOnceMax else {
+                continue
+            }
+            looked += partition.producers.count
+            partition.producers.forgetExpired()
         }
     }
 

@@ -53,8 +53,9 @@ public struct ProducerBatch: Equatable, Sendable {
     }
 }
 
-/// What a partition knows of its idempotent producers: a pure function of its log.
+/// What a partition knows of its idempotent producers, from its log.
 ///
+/// Replicas differ only in which idle producers they have forgotten.
 /// Kept in two layers: what is committed, and an overlay of batches that were proposed or appended
 /// and may still be cut off. Checks see both; a truncation removes only from the overlay.
 /// Transactions begin and end with the batches and markers of their producers.
@@ -139,6 +140,8 @@ public struct ProducerState: Sendable {
     private(set) var transactions = TransactionHistory()
     /// The index of the last lost batch, whose producer is unknown; 0 if none is lost.
     private(set) var lostIndex: UInt64 = 0
+    /// When idle producers are forgotten; not saved, so its time begins again with each start.
+    var expiry = ProducerExpiry()
     /// How many batches at the overlay's end are proposed and not appended.
     private var proposals = 0
 
@@ -419,7 +422,20 @@ extension ProducerState {
         let idle = committed.values.lazy.filter { $0.transactionStart == nil }
         let indexes = idle.map(\.index).sorted()
         guard !indexes.isEmpty else { return }
-        let limit = indexes[indexes.count / 10]
+        forget(through: indexes[indexes.count / 10])
+    }
+
+    /// Forgets the producers that were silent for a whole period of `expiry`, and begins the next.
+    mutating func forgetExpired() {
+        let indexes = committed.values.map(\.index).sorted()
+        guard let old = expiry.beginPeriod(lastIndex: indexes.last ?? 0),
+            let notKept = indexes.dropLast(ProducerExpiry.keptCount).last
+        else { return }
+        forget(through: min(old, notKept))
+    }
+
+    /// Forgets producers whose last batch is not after an index, unless their transaction is open.
+    private mutating func forget(through limit: UInt64) {
         committed = committed.filter { $0.value.transactionStart != nil || $0.value.index > limit }
     }
 }

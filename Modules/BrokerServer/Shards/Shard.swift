@@ -184,6 +184,7 @@ final class Shard {
             partition.noteVoters(reassigner.moves(group) ? info(of: group) : nil)
         }
         guard ticks % 100 == 0 else { return }
+        upkeep.expireProducers(after: 10)
         partitionsGauge.set(table.count)
         reassigningGauge.set(reassigner.count)
         noteTopics()
