@@ -147,9 +147,9 @@ public struct ProducerState: Sendable {
 
     /// Makes an empty state that remembers at most `producersMax` producers.
     ///
-    /// The ones whose last batch lies furthest back in the log are forgotten first, which every
-    /// replica does at the same entry; not while they have a transaction open. A forgotten producer
-    /// is judged like one that was never known.
+    /// The ones whose last batch lies furthest back in the log are forgotten first; not while they
+    /// have a transaction open. Replicas may do that at different entries, since each one forgets
+    /// idle producers by its own time. A forgotten producer is judged like an unknown one.
     public init(producersMax: Int = 20_000) {
         self.producersMax = producersMax
     }
