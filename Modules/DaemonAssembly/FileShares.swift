@@ -29,7 +29,9 @@ public struct FileShares: Sendable {
         let calls = min(max(128, limit / 16), 4096)
         // Event loops, locks, cleaning and the like. A WAL file is open twice, for direct writes.
         let own = 64 + directories * (16 + 2 * walFiles)
-        let rest = max(0, limit - peers - http - calls - own)
+        // A checkpoint opens each folder that it syncs, and syncs several at the same time.
+        let folders = min(16 * directories, 64)
+        let rest = max(0, limit - peers - http - calls - own - folders)
         // That is enough for the 10,000 clients that a broker takes.
         clients = min(rest / 2, 12_000)
         segments = rest - clients
