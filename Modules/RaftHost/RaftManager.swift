@@ -283,6 +283,12 @@ extension RaftManager {
         while replica.node.hasReady {
             replica.node.ready(into: &ready)
             defer { ready.removeAll() }
+            if replica.storage.submitted.count >= RepeatedAnswers.submissionsMin {
+                ready.messages.removeAll {
+                    $0.to == .localAppendThread
+                        && replica.storage.repeatedAnswers.isRepeat($0, of: replica.id)
+                }
+            }
             if interceptor != nil { intercept(&ready.messages, of: replica) }
             // The log learns of new entries before peers do, so that it can tell their chain.
             // A message is copied only for whoever takes it.
@@ -376,6 +382,7 @@ extension RaftManager {
         guard var batch = storage.submitted.popFirst() else {
             preconditionFailure("the disk answered a submission that was never made")
         }
+        storage.repeatedAnswers.forget()
         if case .failure(let error) = result {
             guard !hasFailed else { return }
             hasFailed = true

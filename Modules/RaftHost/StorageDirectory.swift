@@ -22,6 +22,7 @@ final class StorageDirectory {
     var submitted: Deque<[AwaitedWrite]> = []
     /// Some that were answered, emptied: their memory is used again.
     var answeredLists: [[AwaitedWrite]] = []
+    var repeatedAnswers = RepeatedAnswers()
     /// The room on its disk.
     var disk = DiskView()
     /// Clients' batches that wait for room in the write-ahead log.

@@ -312,6 +312,17 @@ import Testing
         #expect(lag.entryCounts.count == 3)
     }
 
+    @Test func `a follower whose disk hangs does not pile up answers to repeats`() throws {
+        let lag = try Lag(batches: 50)
+        try lag.startStuck()
+        let storage = try #require(lag.cluster.replica(lag.late)).storage
+        _ = lag.cluster.run(ticks: 2_500) { false }
+        #expect(lag.entryCounts.count > 3 * RepeatedAnswers.submissionsMin)
+        #expect(storage.submitted.count < 2 * RepeatedAnswers.submissionsMin)
+        lag.late.isDiskStuck = false
+        #expect(lag.cluster.run { lag.count == 50 })
+    }
+
     @Test func `a probe is full if the group has no majority else`() throws {
         let lag = try Lag(batches: 50)
         let replica = try #require(lag.cluster.replica(lag.leader))
