@@ -10,11 +10,19 @@ struct BackgroundStep: Sendable {
     let run: @Sendable () throws(DiskError) -> Void
 
     /// One step that does several at the same time, and fails if any of them does.
-    static func sideBySide(_ steps: [BackgroundStep]) -> BackgroundStep {
+    ///
+    /// - Parameter failed: hears of a failure at once, on any thread: the other steps may hang.
+    static func sideBySide(
+        _ steps: [BackgroundStep],
+        failed: @escaping @Sendable (DiskError) -> Void
+    ) -> BackgroundStep {
         if steps.count == 1 { return steps[0] }
         return BackgroundStep(isLong: true) { () throws(DiskError) in
             try SideBySide.run(count: steps.count) { (place: Int) throws(DiskError) in
-                try steps[place].run()
+                do throws(DiskError) { try steps[place].run() } catch {
+                    failed(error)
+                    throw error
+                }
             }
         }
     }
@@ -222,7 +230,8 @@ extension LogWriter {
         // Their order does not matter: nothing relies on any of them before the checkpoint does.
         let (all, width) = (ofFiles + ofDirectories, options.syncsAtOnceMax)
         return stride(from: 0, to: all.count, by: width).map { first in
-            BackgroundStep.sideBySide(Array(all[first..<min(first + width, all.count)]))
+            let some = Array(all[first..<min(first + width, all.count)])
+            return BackgroundStep.sideBySide(some) { self.failInBackground($0) }
         }
     }
 

@@ -51,6 +51,23 @@ import Testing
         try expectAllEntries(harness.files)
     }
 
+    @Test func `a failed sync counts while the syncs beside it still hang`() throws {
+        let harness = try dirtyGroups()
+        let (writer, own, calls) = (harness.directory.writer, pthread_self(), SideCalls())
+        harness.files.setGate {
+            if pthread_self() == own { return true }
+            if calls.count.add(1, ordering: .relaxed).oldValue == 0 { return false }
+            let deadline = ContinuousClock.now + .seconds(60)
+            while !writer.hasFailed, ContinuousClock.now < deadline { sched_yield() }
+            if !writer.hasFailed { calls.hasWaitedInVain.store(true, ordering: .relaxed) }
+            return true
+        }
+        #expect(throws: RaftLogError.self) { try harness.close() }
+        let hasWaitedInVain = calls.hasWaitedInVain.load(ordering: .relaxed)
+        #expect(!hasWaitedInVain)
+        harness.files.setGate(nil)
+    }
+
     @Test(arguments: [1, 20, 80, 100, 120, 123])
     func `the last checkpoint may end anywhere`(calls: Int) throws {
         let harness = try dirtyGroups()
@@ -94,6 +111,12 @@ import Testing
         while harness.writer.runOne() || harness.segments.runOne() || harness.reader.runOne() {}
         #expect(writes.haveEnded)
     }
+}
+
+/// What has happened to the calls on other threads than the test's.
+private final class SideCalls: Sendable {
+    let count = Atomic(0)
+    let hasWaitedInVain = Atomic(false)
 }
 
 /// The threads that have come by.
