@@ -53,6 +53,8 @@ final class PendingShareFetch: WaitingFetch {
                 stops[stop].sources.append(ShareSource(place: place, group: group))
             }
         }
+        // No record can come, and the request that names partitions waits behind this one.
+        if stops.isEmpty { endSoon() }
         broker.shard.shares.fetches[id.number] = self
         connection.parkedFetch = self
         mustEnd = connection.mustWaitForRecords(exchange.request.clientID)

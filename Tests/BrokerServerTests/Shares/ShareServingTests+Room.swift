@@ -225,6 +225,13 @@ extension ShareServingTests {
         try await broker.stop()
     }
 
+    @Test func `a fetch without partitions does not wait until its deadline`() async throws {
+        let (broker, _) = try await start()
+        let member = try await ShareMember("1", broker)
+        #expect(try await member.fetch([], wait: 3_600_000).isEmpty)
+        try await broker.stop()
+    }
+
     @Test func `records that are locked count until their answer is made`() async throws {
         let (broker, client) = try await start()
         try await produce(client, testBatch([String(repeating: "x", count: 200_000)]))
