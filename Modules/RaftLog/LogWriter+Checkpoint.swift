@@ -11,15 +11,24 @@ struct BackgroundStep: Sendable {
 
     /// One step that does several at the same time, and fails if any of them does.
     ///
-    /// - Parameter failed: hears of a failure at once, on any thread: the other steps may hang.
+    /// - Parameters:
+    ///   - start: before this time they are done one after the other.
+    ///   - failed: hears of a failure at once, on any thread: the other steps may hang.
     static func sideBySide(
         _ steps: [BackgroundStep],
+        from start: ContinuousClock.Instant,
         failed: @escaping @Sendable (DiskError) -> Void
     ) -> BackgroundStep {
         if steps.count == 1 { return steps[0] }
         return BackgroundStep(isLong: true) { () throws(DiskError) in
-            try SideBySide.run(count: steps.count) { (place: Int) throws(DiskError) in
-                do throws(DiskError) { try steps[place].run() } catch {
+            var done = 0
+            while done < steps.count, ContinuousClock.now < start {
+                try steps[done].run()
+                done += 1
+            }
+            let rest = Array(steps[done...])
+            try SideBySide.run(count: rest.count) { (place: Int) throws(DiskError) in
+                do throws(DiskError) { try rest[place].run() } catch {
                     failed(error)
                     throw error
                 }
@@ -229,9 +238,10 @@ extension LogWriter {
         }
         // Their order does not matter: nothing relies on any of them before the checkpoint does.
         let (all, width) = (ofFiles + ofDirectories, options.syncsAtOnceMax)
+        let start = ContinuousClock.now + options.singleSyncsTime
         return stride(from: 0, to: all.count, by: width).map { first in
             let some = Array(all[first..<min(first + width, all.count)])
-            return BackgroundStep.sideBySide(some) { self.failInBackground($0) }
+            return BackgroundStep.sideBySide(some, from: start) { self.failInBackground($0) }
         }
     }
 

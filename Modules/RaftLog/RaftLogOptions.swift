@@ -53,6 +53,10 @@ public struct RaftLogOptions: Sendable {
     ///
     /// Each further one takes a thread for that time, and their order is left to chance.
     public var syncsAtOnceMax = 1
+    /// For how long a checkpoint syncs one file at a time all the same; default 5 seconds.
+    ///
+    /// Syncs at the same time delay those of the write-ahead log, and most checkpoints have time.
+    public var singleSyncsTime = Duration.seconds(5)
     /// Below this free share of the disk no cleaned records are written, in percent; default 5.
     ///
     /// The rest is for what cannot wait.

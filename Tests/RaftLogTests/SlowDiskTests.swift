@@ -10,10 +10,11 @@ import Testing
 /// Where each sync takes long, a checkpoint must not wait for one after the other.
 @Suite struct SlowDiskTests {
     /// Forty groups with one entry each that only the write-ahead log has durably.
-    private func dirtyGroups() throws -> Harness {
+    private func dirtyGroups(singleSyncsTime: Duration = .zero) throws -> Harness {
         var options = Harness.options
         options.walFileBytes = 1 << 20
         options.syncsAtOnceMax = 16
+        options.singleSyncsTime = singleSyncsTime
         options.wholeSyncFilesMin = .max
         let harness = try Harness(options: options)
         let logs = try (0..<40).map { try harness.create(1001 + UInt64($0)) }
@@ -28,15 +29,16 @@ import Testing
         for log in again.groups.values { #expect(try again.readAll(log).count == 1) }
     }
 
-    @Test func `a checkpoint syncs its files on several threads`() throws {
-        let harness = try dirtyGroups()
+    @Test(arguments: [true, false])
+    func `only a checkpoint that is late syncs on several threads`(isLate: Bool) throws {
+        let harness = try dirtyGroups(singleSyncsTime: isLate ? .zero : .seconds(3_600))
         let threads = ThreadsSeen()
         harness.files.setGate {
             threads.note()
             return true
         }
         try harness.close()
-        #expect(threads.count > 1)
+        #expect((threads.count > 1) == isLate)
         try expectAllEntries(harness.files)
     }
 
