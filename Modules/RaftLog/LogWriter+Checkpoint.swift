@@ -13,23 +13,25 @@ struct BackgroundStep: Sendable {
     ///
     /// - Parameters:
     ///   - start: before this time they are done one after the other.
-    ///   - failed: hears of a failure at once, on any thread: the other steps may hang.
+    ///   - writer: hears of a failure at once, since the other steps may hang. No step begins
+    ///     after it has failed.
     static func sideBySide(
         _ steps: [BackgroundStep],
         from start: ContinuousClock.Instant,
-        failed: @escaping @Sendable (DiskError) -> Void
+        of writer: LogWriter
     ) -> BackgroundStep {
         if steps.count == 1 { return steps[0] }
         return BackgroundStep(isLong: true) { () throws(DiskError) in
             var done = 0
-            while done < steps.count, ContinuousClock.now < start {
+            while done < steps.count, ContinuousClock.now < start, !writer.hasFailed {
                 try steps[done].run()
                 done += 1
             }
+            guard !writer.hasFailed else { return }
             let rest = Array(steps[done...])
             try SideBySide.run(count: rest.count) { (place: Int) throws(DiskError) in
                 do throws(DiskError) { try rest[place].run() } catch {
-                    failed(error)
+                    writer.failInBackground(error)
                     throw error
                 }
             }
@@ -241,7 +243,7 @@ extension LogWriter {
         let start = ContinuousClock.now + options.singleSyncsTime
         return stride(from: 0, to: all.count, by: width).map { first in
             let some = Array(all[first..<min(first + width, all.count)])
-            return BackgroundStep.sideBySide(some, from: start) { self.failInBackground($0) }
+            return BackgroundStep.sideBySide(some, from: start, of: self)
         }
     }
 

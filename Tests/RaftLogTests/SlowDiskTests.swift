@@ -42,9 +42,9 @@ import Testing
         try expectAllEntries(harness.files)
     }
 
-    @Test(arguments: [0, 1, 7, 8, 39])
-    func `there is no checkpoint if one of these syncs fails`(skip: Int) throws {
-        let harness = try dirtyGroups()
+    @Test(arguments: [0, 1, 7, 8, 39], [true, false])
+    func `there is no checkpoint if one of these syncs fails`(skip: Int, isLate: Bool) throws {
+        let harness = try dirtyGroups(singleSyncsTime: isLate ? .zero : .seconds(3_600))
         let before = harness.directory.writer.durableCheckpoint
         harness.files.fail(.sync, path: ".log", skip: skip)
         #expect(throws: RaftLogError.self) { try harness.close() }
