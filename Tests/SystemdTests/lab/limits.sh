@@ -82,9 +82,9 @@ section "TasksMax"
 # Fewer threads than it needs: the start fails before anything is touched.
 refuses "9: the start fails" limit TasksMax=9
 has "the journal says what is short" "$(refused)" \
-    "threads and it needs 31: raise TasksMax= of the unit"
+    "threads and it needs 46: raise TasksMax= of the unit"
 has "and journalctl -x what to do" "$(j -u brokerd -x)" "systemctl edit, then LimitNOFILE= or TasksMax="
-t "40: it starts" limit TasksMax=40
+t "55: it starts" limit TasksMax=55
 eq "and serves" "$(consume orders | wc -l)" 10000
 
 section "LimitNOFILE"
