@@ -407,7 +407,7 @@ extension RaftManager {
             for response in responses {
                 if response.type == .voteResponse { replica.voteWait.stored(response, at: ticks) }
                 if response.to == replica.node.id {
-                    replica.step(response)
+                    if !replica.voteWait.isOutdated(response, at: ticks) { replica.step(response) }
                 } else {
                     send(response, of: replica)
                 }

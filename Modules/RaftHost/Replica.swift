@@ -409,9 +409,7 @@ extension Replica {
     private func count(_ before: Leadership, _ now: Leadership) {
         // An election that is won within one turn is never seen as a candidacy.
         let stood = now.role == .candidate || (now.role == .leader && before.role != .candidate)
-        if stood, before.term != now.term || before.role == .preCandidate {
-            manager.metrics.elections.add()
-        }
+        if stood, before.term != now.term { manager.metrics.elections.add() }
         if now.leader != .none, now.leader != before.leader || now.term != before.term {
             manager.metrics.leaderChanges.add()
         }

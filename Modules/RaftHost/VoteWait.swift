@@ -8,7 +8,8 @@ import Raft
 /// of a replica stands still while its vote is stored, and then twice as long for the other disks.
 ///
 /// That is too short if this disk is fast and a majority needs a slow one. So the second wait grows
-/// while elections fail one after the other.
+/// while elections fail one after the other. A vote that comes after these waits still counts,
+/// unless somebody has begun the next term.
 struct VoteWait {
     /// Neither of the two waits is longer: 10 s.
     static let ticksMax: UInt64 = 100
@@ -23,6 +24,8 @@ struct VoteWait {
     private(set) var end: UInt64 = 0
     /// The same for the wait that has grown.
     private(set) var grownEnd: UInt64 = 0
+    /// Whether the vote took so long to store that the election clock went on meanwhile.
+    private var wasOverdue = false
     /// In how many elections this replica has voted since it last knew a leader.
     private var elections: UInt64 = 0
 
@@ -31,6 +34,7 @@ struct VoteWait {
         for vote in responses where vote.type == .voteResponse && !vote.reject {
             if vote.term != term { elections += 1 }
             (term, start, end) = (vote.term, tick, tick + Self.ticksMax)
+            wasOverdue = false
         }
     }
 
@@ -38,8 +42,16 @@ struct VoteWait {
     mutating func stored(_ vote: Message, at tick: UInt64) {
         guard vote.term == term, !vote.reject else { return }
         end = tick + min(2 * (tick - start), Self.ticksMax)
+        wasOverdue = tick > start + Self.ticksMax
         let steps = max(elections, Self.plainElections) - Self.plainElections
         grownEnd = tick + min(steps * Self.stepTicks, Self.ticksMax)
+    }
+
+    /// Whether an answer to this replica itself is a pre-vote that has waited behind its vote.
+    ///
+    /// It would begin the next term in the very moment in which that vote leaves.
+    func isOutdated(_ own: Message, at tick: UInt64) -> Bool {
+        wasOverdue && tick < end && own.type == .preVoteResponse
     }
 
     /// Notes that a leader is known.

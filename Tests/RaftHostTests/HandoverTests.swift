@@ -215,6 +215,19 @@ import Testing
         #expect(isElected)
     }
 
+    @Test(arguments: [40, 150])
+    func `one election is enough, however late the vote that it needs`(ticks: Int) throws {
+        let (cluster, slow, others) = try started()
+        let term = try #require(cluster.replica(slow)?.term)
+        cluster.kill(others[1])
+        slow.isDiskStuck = true
+        slow.manager?.transferLeadership(of: 1001, to: others[0].node)
+        _ = cluster.run(ticks: ticks) { false }
+        slow.isDiskStuck = false
+        #expect(cluster.waitForLeader() === others[0])
+        #expect(cluster.replica(others[0])?.term == term + 1)
+    }
+
     @Test func `a leader whose reads hang hands over, but not to another such replica`() throws {
         let (cluster, leader, others) = try started()
         func hang(_ hosts: [HostCluster.Host]) {

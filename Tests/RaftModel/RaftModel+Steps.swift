@@ -153,6 +153,7 @@ extension RaftModel {
             (nodes[place].term, nodes[place].vote) = (step.term, 0)
         }
         nodes[place].role = .follower
+        nodes[place].isStanding = false
         nodes[place].votes = []
         nodes[place].matches = []
     }
@@ -166,6 +167,7 @@ extension RaftModel {
         )
         (nodes[place].term, nodes[place].vote) = (node.term + 1, node.id)
         nodes[place].role = .candidate
+        nodes[place].isStanding = true
         nodes[place].votes = []
         nodes[place].matches = []
         termMax = max(termMax, node.term + 1)
@@ -175,13 +177,12 @@ extension RaftModel {
     private mutating func noticePreCandidate(_ step: TraceStep, _ place: Int) {
         guard step.role == .preCandidate, nodes[place].role != .leader else { return }
         nodes[place].role = .preCandidate
-        nodes[place].votes = []
     }
 
     private mutating func becomeLeader(_ step: TraceStep, _ place: Int) throws(Breach) {
         let node = nodes[place]
         try requireStep(
-            node.role == .candidate && node.configuration.isQuorum { node.votes.contains($0) },
+            node.isStanding && node.configuration.isQuorum { node.votes.contains($0) },
             .electedByQuorum,
             "\(node.id) leads term \(step.term) as \(node.role.rawValue) with the votes of "
                 + "\(node.votes) among \(node.configuration)"
@@ -193,6 +194,7 @@ extension RaftModel {
             )
         }
         nodes[place].role = .leader
+        nodes[place].isStanding = false
         nodes[place].votes = []
         nodes[place].matches = []
         leaderships[step.term] = ModelLeadership(
@@ -248,9 +250,7 @@ extension RaftModel {
 
     private mutating func takeVote(_ message: TraceMessage, _ place: Int) throws(Breach) {
         let node = nodes[place]
-        guard node.role == .candidate, message.term == node.term, !message.isRejection else {
-            return
-        }
+        guard node.isStanding, message.term == node.term, !message.isRejection else { return }
         let ballot = Ballot(voter: message.from, term: message.term, candidate: node.id)
         try requireStep(
             votesGiven.contains(ballot),

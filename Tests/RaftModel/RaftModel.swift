@@ -172,6 +172,8 @@ struct ModelNode {
 
     /// The voters that a change brings which is being applied.
     var newVoters: [UInt64]?
+    /// Whether it is a candidate, or has only asked for pre-votes since.
+    var isStanding = false
     /// Whose votes have arrived, as a candidate.
     var votes: [UInt64] = []
     /// What has been acknowledged, as a leader.

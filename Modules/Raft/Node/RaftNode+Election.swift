@@ -72,6 +72,7 @@ extension RaftNode {
     /// Only asks: neither term nor vote change, and nothing needs to be durable.
     mutating func becomePreCandidate() {
         precondition(role != .leader, "invalid transition [leader -> pre-candidate]")
+        if role == .candidate { electors = tracker.granters }
         tracker.resetVotes()
         leader = .none
         role = .preCandidate
@@ -111,6 +112,7 @@ extension RaftNode {
             config.electionTicks + generator.next(below: config.electionTicks)
         transferee = .none
         tracker.resetVotes()
+        electors = nil
         let last = log.lastIndex
         for place in tracker.peers.indices {
             let isSelf = tracker.peers[place].id == id
@@ -246,6 +248,7 @@ extension RaftNode {
             forgottenTerm = max(forgottenTerm, message.logTerm)
             handleVoteResponse(message)
         case .voteResponse where role == .candidate: handleVoteResponse(message)
+        case .voteResponse: handleLateVote(message)
         case .timeoutNow:
             sink.debug(
                 "\(id.hexadecimal) [term \(term) state \(role)] ignored MsgTimeoutNow from "
@@ -253,6 +256,19 @@ extension RaftNode {
             )
         default: break
         }
+    }
+
+    /// Counts a vote that comes when its candidate already asks for the next pre-votes.
+    ///
+    /// Term, vote and log are still those with which it stood, so the vote is as good as an early
+    /// one. If it were dropped, a voter with a slow disk would be late in every further term, too.
+    private mutating func handleLateVote(_ message: Message) {
+        guard var granted = electors, message.term == term, !message.reject else { return }
+        if !granted.contains(message.from) { granted.append(message.from) }
+        electors = granted
+        guard tracker.config.voters.voteResult({ granted.contains($0) }) == .won else { return }
+        becomeLeader()
+        broadcastAppend()
     }
 
     private mutating func handleVoteResponse(_ message: Message) {

@@ -26,6 +26,9 @@ public struct RaftNode: ~Copyable {
     public internal(set) var leader = NodeID.none
     /// Who got this replica's vote in the term, or none.
     var vote = NodeID.none
+    /// Who has voted for this pre-candidate in the term; nil unless it has come from being a
+    /// candidate, so that a former leader never wins its term again.
+    var electors: [NodeID]?
     /// Terms up to this one may have had leaders that a voter has forgotten; 0 if none has.
     ///
     /// This replica stands for election only in later ones, and so does whoever gets its pre-vote.

@@ -65,6 +65,9 @@ extension ProgressTracker {
     /// Whether a voter has refused its vote.
     var hasRefusal: Bool { votes.contains { !$0.granted } }
 
+    /// Who has agreed.
+    var granters: [NodeID] { votes.filter { $0.granted }.map { $0.id } }
+
     /// Notes an answer; a second one from the same member changes nothing.
     package mutating func recordVote(_ id: NodeID, granted: Bool) {
         if vote(of: id) == nil { votes.append((id, granted)) }

@@ -67,6 +67,45 @@ import Testing
         #expect(solo.node.term == 1)
     }
 
+    @Test func `votes that come after the next pre-vote has begun elect all the same`() throws {
+        let solo = SoloNode(of: 5, configure: { $0.preVote = true })
+        try solo.node.campaign()
+        solo.drain()
+        try solo.step(Message(type: .preVoteResponse, from: 2, term: 1))
+        try solo.step(Message(type: .preVoteResponse, from: 3, term: 1))
+        for _ in 0..<2 {
+            try solo.node.campaign()
+            solo.drain()
+            try solo.step(Message(type: .voteResponse, from: 2, term: 1))
+        }
+        try solo.step(Message(type: .voteResponse, from: 3, term: 1, reject: true))
+        try solo.step(Message(type: .preVoteResponse, from: 4, term: 2))
+        #expect(solo.node.role == .preCandidate, "only two have voted for it")
+        let sent = try solo.step(Message(type: .voteResponse, from: 5, term: 1))
+        #expect(solo.node.role == .leader)
+        #expect(solo.node.term == 1)
+        #expect(sent.of(.append).count == 4)
+    }
+
+    @Test func `late votes do not let a former leader win its term again`() throws {
+        let solo = SoloNode()
+        try solo.lead()
+        let restarted = SoloNode(storage: solo.storage, configure: { $0.preVote = true })
+        let deposed = SoloNode(configure: { config in
+            config.preVote = true
+            config.checkQuorum = true
+        })
+        try deposed.lead()
+        for former in [restarted, deposed] {
+            former.tick(100)
+            former.drain()
+            try former.step(Message(type: .voteResponse, from: 2, term: 1))
+            try former.step(Message(type: .voteResponse, from: 3, term: 1))
+            #expect(former.node.role == .preCandidate)
+            #expect(former.node.term == 1)
+        }
+    }
+
     @Test func `a pre-candidate that is refused by a higher term moves to it`() throws {
         let solo = SoloNode(configure: { $0.preVote = true })
         try solo.node.campaign()
