@@ -33,6 +33,18 @@ extension RaftManager {
         return !hasAskedLately(node, replica) && hasRoom(on: node, for: replica)
     }
 
+    /// Appends an empty entry to a group that is led here, to see how soon the others store it.
+    ///
+    /// - Returns: the log's last entry; an older one if the group takes none now.
+    public func appendEmptyEntry(to replica: Replica) -> LogIndex {
+        eventLoop.preconditionInEventLoop()
+        if replica.acceptsProposals {
+            try? replica.append(Payload.empty)
+            markDirty(replica)
+        }
+        return replica.core.lastIndex
+    }
+
     /// Whether a member of a group waits for others to repair it, as far as is known here.
     ///
     /// Another member also counts for a while after its repair, and after it has declined to lead.

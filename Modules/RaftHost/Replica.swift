@@ -63,7 +63,7 @@ public final class Replica {
     var barriers: Deque<(context: UInt64, index: LogIndex?, completion: (Bool) -> Void)> = []
     var nextBarrier: UInt64 = 1
     /// The highest index whose write has returned from the disk.
-    var durable: LogIndex
+    public internal(set) var durable: LogIndex
     /// An entry that was committed without this leader's disk, and the tick that first saw that.
     var unstored: (index: LogIndex, since: UInt64)?
     /// While committed entries wait to be applied: the last applied one, and since which tick.

@@ -161,6 +161,16 @@ import Testing
         #expect(cluster.run { !manager.couldLead(second, replica, from: 0) })
     }
 
+    @Test func `an empty entry shows whose disk is slow`() throws {
+        let (cluster, leader, others) = try started()
+        let manager = try #require(leader.manager)
+        let replica = try #require(cluster.replica(leader))
+        others[0].isDiskStuck = true
+        let trial = manager.appendEmptyEntry(to: replica)
+        #expect(cluster.run { manager.couldLead(others[1].node, replica, from: trial) })
+        #expect(!manager.couldLead(others[0].node, replica, from: trial))
+    }
+
     @Test func `a leader whose disk hangs hands over`() throws {
         let (cluster, leader, others) = try started()
         var outcomes: [ProposalOutcome] = []

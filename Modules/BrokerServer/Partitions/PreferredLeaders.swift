@@ -10,12 +10,19 @@ import RaftLog
 /// few partitions go in each second, so that all are back within a minute. None goes while commits
 /// take longer than usual. If a partition comes back, the next attempt waits twice as long. So the
 /// leadership does not move back and forth when something is wrong with the other replica.
+///
+/// Where nothing is written, a replica with a slow disk keeps up, too. But it would take long to be
+/// elected, and nobody may lead meanwhile. So it has a second to store a trial entry first.
 struct PreferredLeaders {
     /// A partition that is led here while another replica is preferred.
     struct Candidate {
         let group: RaftGroupID
         /// The newest committed entry.
         let commit: LogIndex
+        /// The newest entry on the disk here.
+        let durable: LogIndex
+        /// Appends an empty entry, and gives its index.
+        let appendTrial: () -> LogIndex
         /// Whether the preferred replica could lead, having got an entry.
         let couldLead: (_ mark: LogIndex) -> Bool
     }
@@ -29,6 +36,8 @@ struct PreferredLeaders {
         var seen: UInt64 = 0
         /// The newest committed entry at that look: a second later, who keeps up has got it.
         var mark: LogIndex = 0
+        /// The trial entry of that look; nil if it had none.
+        var trial: LogIndex?
     }
 
     /// Ticks of a tenth of a second between two looks.
@@ -51,18 +60,26 @@ struct PreferredLeaders {
         isStrained: Bool = false
     ) -> [RaftGroupID] {
         var going: [RaftGroupID] = []
+        var trials = 0
         let goingMax = isStrained ? 0 : max(Self.perLook, candidates.count / 8)
         for candidate in candidates {
             var wait = waits[candidate.group] ?? Wait()
             if tick > wait.seen + Self.pauseMax { wait = Wait() }
             let isNew = wait.seen == 0 || tick > wait.seen + Self.lookTicks
-            if isNew || !candidate.couldLead(wait.mark) { wait.due = tick + wait.pause }
+            // Its disk need not be faster than the one here.
+            let mark = max(wait.mark, min(wait.trial ?? 0, candidate.durable))
+            if isNew || !candidate.couldLead(mark) { wait.due = tick + wait.pause }
             wait.seen = tick
             wait.mark = candidate.commit
-            if tick >= wait.due, going.count < goingMax {
+            if tick >= wait.due, wait.trial != nil, going.count < goingMax {
                 going.append(candidate.group)
                 wait.pause = min(2 * wait.pause, Self.pauseMax)
                 wait.due = tick + wait.pause
+            }
+            wait.trial = nil
+            if tick + Self.lookTicks >= wait.due, trials < goingMax {
+                wait.trial = candidate.appendTrial()
+                trials += 1
             }
             waits[candidate.group] = wait
         }
@@ -86,6 +103,8 @@ extension Shard {
                 PreferredLeaders.Candidate(
                     group: partition.identity.group,
                     commit: replica.commit,
+                    durable: replica.durable,
+                    appendTrial: { self.manager.appendEmptyEntry(to: replica) },
                     couldLead: { self.manager.couldLead(preferred, replica, from: $0) }
                 )
             )

@@ -10,6 +10,21 @@ import Testing
 @Suite struct PreferredLeadersTests {
     private typealias Candidate = PreferredLeaders.Candidate
 
+    /// A partition whose trial entries every disk stores at once.
+    private func quick(
+        _ group: RaftGroupID,
+        commit: LogIndex = 1,
+        couldLead: @escaping (LogIndex) -> Bool = { _ in true }
+    ) -> Candidate {
+        Candidate(
+            group: group,
+            commit: commit,
+            durable: commit,
+            appendTrial: { commit },
+            couldLead: couldLead
+        )
+    }
+
     /// Looks once a second, from a tick on, and gives the first at which a partition goes.
     private func firstTurn(
         _ leaders: inout PreferredLeaders,
@@ -20,7 +35,7 @@ import Testing
         for second in 0..<seconds {
             let now = tick + second * PreferredLeaders.lookTicks
             let could = (0...100).map { couldLead(now, LogIndex(UInt64($0))) }
-            let candidate = Candidate(group: 1001, commit: 100) { could[Int($0.rawValue)] }
+            let candidate = quick(1001, commit: 100) { could[Int($0.rawValue)] }
             if !leaders.next([candidate], at: now).isEmpty { return now }
         }
         return nil
@@ -35,6 +50,31 @@ import Testing
         // Behind what was committed a second ago: it does not keep up.
         leaders = PreferredLeaders()
         #expect(firstTurn(&leaders, from: 10, seconds: 500) { _, mark in mark < 100 } == nil)
+    }
+
+    @Test(arguments: [true, false], [true, false])
+    func `an idle partition stays if only the other disk is slow`(isOwn: Bool, isOther: Bool) {
+        var leaders = PreferredLeaders()
+        var last: LogIndex = 1
+        var hasGone = false
+        for look in 1...20 {
+            // A slow disk stores nothing in this time.
+            let match: LogIndex = isOther ? 1 : last
+            let candidate = Candidate(
+                group: 1001,
+                commit: 1,
+                durable: isOwn ? 1 : last,
+                appendTrial: {
+                    last += 1
+                    return last
+                },
+                couldLead: { $0 <= match }
+            )
+            let going = leaders.next([candidate], at: UInt64(look) * PreferredLeaders.lookTicks)
+            if !going.isEmpty { hasGone = true }
+        }
+        #expect(hasGone == (isOwn || !isOther))
+        #expect(last == 2, "one trial")
     }
 
     @Test func `one that comes back waits longer each time, until that is long ago`() {
@@ -53,7 +93,7 @@ import Testing
         var leaders = PreferredLeaders()
         var left = Set((1...10).map { RaftGroupID($0) })
         for look in 1...64 {
-            let candidates = left.sorted().map { Candidate(group: $0, commit: 1) { _ in true } }
+            let candidates = left.sorted().map { quick($0) }
             let going = leaders.next(candidates, at: UInt64(look) * PreferredLeaders.lookTicks)
             #expect(going.count <= PreferredLeaders.perLook)
             left.subtract(going)
@@ -66,7 +106,7 @@ import Testing
             var leaders = PreferredLeaders()
             var left = (1...1_000).map { RaftGroupID(UInt64($0)) }
             for look in 1...60 {
-                let candidates = left.map { Candidate(group: $0, commit: 1) { _ in true } }
+                let candidates = left.map { quick($0) }
                 let going = leaders.next(
                     candidates,
                     at: UInt64(look) * PreferredLeaders.lookTicks,
