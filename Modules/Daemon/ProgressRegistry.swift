@@ -92,13 +92,23 @@ public final class ProgressRegistry: Sendable {
     ///
     /// Call the result regularly: it hands the thread an empty job, unless the last one still
     /// waits. A thread that hangs in one job leaves the probe behind it unanswered.
-    /// - Parameter run: queues a job on the thread.
+    /// - Parameters:
+    ///   - run: queues a job on the thread.
+    ///   - steps: counts all that the thread gets done, probes too; must not block. Without it, a
+    ///     thread also counts as stalled while it works off a long queue.
     public func probing(
         _ name: String,
         patience: Duration = .seconds(20),
-        run: @escaping @Sendable (@escaping @Sendable () -> Void) -> Void
+        run: @escaping @Sendable (@escaping @Sendable () -> Void) -> Void,
+        steps: (@Sendable () -> UInt64)? = nil
     ) -> @Sendable () -> Void {
-        let counter = working(name, patience: patience)
+        let counter = ProgressCounter()
+        register(
+            name,
+            patience: patience,
+            count: { steps?() ?? counter.count },
+            isIdle: { counter.outstanding == 0 }
+        )
         return {
             guard counter.outstanding == 0 else { return }
             counter.begin()

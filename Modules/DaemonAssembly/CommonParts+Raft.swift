@@ -219,7 +219,7 @@ extension CommonParts {
         let isFirst = shard.number == 0
         let ticks = progress.ticking(isFirst ? "event loop" : "event loop \(shard.number + 1)")
         let probes = (isFirst ? disks.flatMap(\.threads.watched) : []).map { name, thread in
-            progress.probing(name) { thread.run($0) }
+            progress.probing(name, run: { thread.run($0) }, steps: { thread.stepCount })
         }
         manager.onTick { count in
             ticks.advance()

@@ -54,6 +54,9 @@ public final class ThreadExecutor: DiskExecutor {
         return number.isMultiple(of: 2) ? nil : number
     }
 
+    /// How many jobs have ended, and how often one has noted progress.
+    public var stepCount: UInt64 { mailbox.steps.load(ordering: .relaxed) / 2 }
+
     /// Gives the running job a new number.
     public func noteProgress() { mailbox.steps.wrappingAdd(2, ordering: .relaxed) }
 
@@ -159,12 +162,19 @@ private final class Mailbox: @unchecked Sendable {
 /// An executor whose jobs run when a test says so.
 public final class ManualExecutor: DiskExecutor {
     private let jobs = Mutex<[@Sendable () -> Void]>([])
+    private let notes = Atomic(0)
 
     /// An executor without jobs.
     public init() {}
 
     /// Queues a job.
     public func run(_ job: @escaping @Sendable () -> Void) { jobs.withLock { $0.append(job) } }
+
+    /// Counts the call.
+    public func noteProgress() { notes.wrappingAdd(1, ordering: .relaxed) }
+
+    /// How often jobs have noted progress.
+    public var progressCount: Int { notes.load(ordering: .relaxed) }
 
     /// How many jobs wait.
     public var count: Int { jobs.withLock { $0.count } }

@@ -226,9 +226,13 @@ extension LogWriter {
     private func singleSyncs(
         of dirty: (files: [any OpenFile], directories: [String])
     ) -> [BackgroundStep] {
-        let files = files
+        // One job may make many of them, and the watchdog must see that it gets on.
+        let (files, thread) = (files, background)
         let ofFiles = dirty.files.map { file in
-            BackgroundStep { () throws(DiskError) in try file.sync() }
+            BackgroundStep { () throws(DiskError) in
+                try file.sync()
+                thread.noteProgress()
+            }
         }
         let ofDirectories = dirty.directories.map { directory in
             BackgroundStep { () throws(DiskError) in
@@ -236,6 +240,7 @@ extension LogWriter {
                     // A group that was deleted meanwhile has none.
                     if !error.isMissing { throw error }
                 }
+                thread.noteProgress()
             }
         }
         // Their order does not matter: nothing relies on any of them before the checkpoint does.

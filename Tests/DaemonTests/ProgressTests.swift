@@ -56,6 +56,16 @@ import Testing
         #expect(jobs.withLock { $0.count } == 1)
     }
 
+    @Test func `a thread that gets on is alive while its probe waits`() {
+        let done = ProgressCounter()
+        let probe = registry.probing("writer", run: { _ in }, steps: { done.count })
+        #expect(registry.look(now: start).stalled == [])
+        probe()
+        done.advance()
+        #expect(registry.look(now: start + .seconds(21)).stalled == [])
+        #expect(registry.look(now: start + .seconds(42)).stalled == ["writer"])
+    }
+
     @Test func `the supervisor feeds the watchdog only while all parts advance`() {
         let recorder = Recorder()
         let loop = registry.ticking("loop", patience: .zero)
