@@ -90,6 +90,8 @@ extension BrokerSettings {
         options.checksRecords = recordValidation == .full
         options.compactionMemoryBytes = compactionMemoryBytes
         options.limits.memoryMax = clientMemoryMax(of: ProcessLimits.memoryMax())
+        // A producer takes about 256 bytes in each partition.
+        options.producersOfBrokerMax = options.limits.memoryMax / 256
         return options
     }
 

@@ -12,6 +12,8 @@ public final class BrokerMetrics: Sendable {
     let producedBytes: CounterMetric
     let producedRecords: CounterMetric
     let produceDuplicates: CounterMetric
+    let producersRemembered: GaugeMetric
+    let producersForgotten: CounterMetric
     let fetchedBytes: CounterMetric
     let fetchesWaiting: GaugeMetric
     private let compactions: CounterMetric
@@ -66,6 +68,8 @@ public final class BrokerMetrics: Sendable {
         producedBytes = registry.counter(.producedBytes)
         producedRecords = registry.counter(.producedRecords)
         produceDuplicates = registry.counter(.produceDuplicates)
+        producersRemembered = registry.gauge(.producersRemembered)
+        producersForgotten = registry.counter(.producersForgotten)
         fetchedBytes = registry.counter(.fetchedBytes)
         fetchesWaiting = registry.gauge(.fetchesWaiting)
         compactions = registry.counter(.compactions, ["result": "ok"])

@@ -298,6 +298,18 @@ extension MetricName {
         .counter,
         "Records accepted from producers."
     )
+    /// Producers that partitions remember.
+    public static let producersRemembered = MetricName(
+        "martlet_producers_remembered",
+        .gauge,
+        "Idempotent producers that count towards the broker's limit, once for each partition."
+    )
+    /// Producers that were forgotten for lack of memory.
+    public static let producersForgotten = MetricName(
+        "martlet_producers_forgotten_total",
+        .counter,
+        "Idempotent producers that a partition forgot because the broker remembered too many."
+    )
     /// Bytes sent in fetch answers.
     public static let fetchedBytes = MetricName(
         "martlet_fetched_bytes_total",
@@ -421,6 +433,7 @@ extension MetricName {
         shardBacklog,
         clientMemory, tlsHandshakeFailures, certificateExpiry, accessDenied,
         producedBytes, producedRecords, fetchedBytes, fetchesWaiting, produceDuplicates, partitions,
+        producersRemembered, producersForgotten,
         logBytes, partitionEndOffset, groupCommittedOffset, partitionTransactionHanging,
         partitionsUnderReplicated, partitionsWithoutLeader, partitionsReassigning, consumerGroups,
         troubles, groupRebalances, shareRecords,

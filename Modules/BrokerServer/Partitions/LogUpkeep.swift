@@ -68,11 +68,12 @@ final class LogUpkeep {
         // Time without a leader does not count: a producer may be waiting to repeat a batch.
         for partition in shard.table.all where partition.leadership.leader != .none {
             partition.producers.expiry.pass(seconds: seconds)
-            guard partition.producers.expiry.isDue, looked < Self.producersAtOnceMax else {
-                continue
-            }
+            let expiry = partition.producers.expiry
+            guard expiry.isDue || (shard.producerMemory.isCrowded && expiry.isDueEarly),
+                looked < Self.producersAtOnceMax
+            else { continue }
             looked += partition.producers.count
-            partition.producers.forgetExpired()
+            partition.producers.forgetExpired(isEarly: !expiry.isDue)
         }
     }
 

@@ -6,6 +6,10 @@
 struct ProducerExpiry: Sendable {
     /// A producer is forgotten after one to two such periods without a batch; seconds.
     static let period = 24 * 60 * 60
+    /// The period while the broker is crowded (`ProducerMemory`); seconds.
+    ///
+    /// By default librdkafka gives a batch up after five minutes, and Java after two.
+    static let shortPeriod = 15 * 60
     /// So many of the latest producers stay however old they are: they cost little, and a
     /// producer that writes once a week is then spared a retry.
     static let keptCount = 100
@@ -20,6 +24,9 @@ struct ProducerExpiry: Sendable {
 
     /// Whether it is time to begin a period.
     var isDue: Bool { lastIndex == nil || passed >= Self.period }
+
+    /// The same for a broker that is crowded.
+    var isDueEarly: Bool { passed >= Self.shortPeriod }
 
     /// Begins a period; returns the index up to which batches are older than a whole one.
     mutating func beginPeriod(lastIndex index: UInt64) -> UInt64? {

@@ -147,9 +147,9 @@ public struct ProducerState: Sendable {
 
     /// Makes an empty state that remembers at most `producersMax` producers.
     ///
-    /// The ones whose last batch lies furthest back in the log are forgotten first; not while they
-    /// have a transaction open. Replicas may do that at different entries, since each one forgets
-    /// idle producers by its own time. A forgotten producer is judged like an unknown one.
+    /// `forgetOldest` says which are forgotten first; none that has a transaction open. Replicas
+    /// may do that at different entries, since each one forgets by its own time and its broker's
+    /// memory. A forgotten producer is judged like an unknown one.
     public init(producersMax: Int = 20_000) {
         self.producersMax = producersMax
     }
@@ -229,6 +229,11 @@ public struct ProducerState: Sendable {
 }
 
 extension ProducerState.Producer {
+    /// Whether its very first batch is all that it has written here, and no marker has come.
+    fileprivate var hasWrittenOnce: Bool {
+        batches.count == 1 && batches[0].firstSequence == 0 && epoch == 0 && coordinatorEpoch < 0
+    }
+
     /// The verdict for a batch with the sequence numbers of a committed one; else nil.
     fileprivate func repetition(of batch: ProducerBatch) -> ProducerState.Verdict? {
         guard batch.epoch == epoch else { return nil }
@@ -406,7 +411,7 @@ extension ProducerState {
 
     private mutating func keep(_ producer: Producer, of id: Int64) {
         committed[id] = producer
-        if committed.count > producersMax { forgetOldest() }
+        if committed.count > producersMax { forgetOldest(oneIn: 10) }
     }
 
     /// Learns that the log begins at an offset now.
@@ -417,25 +422,42 @@ extension ProducerState {
         transactions.forgetAborted(before: end, keeping: kept)
     }
 
-    /// Forgets a tenth of the producers at once, so that the costly search is rare.
-    private mutating func forgetOldest() {
-        let idle = committed.values.lazy.filter { $0.transactionStart == nil }
-        let indexes = idle.map(\.index).sorted()
+    /// Forgets a part of the producers at once, so that the costly search is rare.
+    ///
+    /// They are the longest silent of those that have written once, or of the others if these are
+    /// more. So a client that makes a producer for each message pushes out only its like.
+    mutating func forgetOldest(oneIn parts: Int) {
+        var once: [UInt64] = []
+        var others: [UInt64] = []
+        for producer in committed.values where producer.transactionStart == nil {
+            if producer.hasWrittenOnce {
+                once.append(producer.index)
+            } else {
+                others.append(producer.index)
+            }
+        }
+        let isOnce = once.count >= others.count
+        let indexes = (isOnce ? once : others).sorted()
         guard !indexes.isEmpty else { return }
-        forget(through: indexes[indexes.count / 10])
+        forget(through: indexes[indexes.count / parts]) { $0.hasWrittenOnce != isOnce }
     }
 
     /// Forgets the producers that were silent for a whole period of `expiry`, and begins the next.
-    mutating func forgetExpired() {
+    ///
+    /// - Parameter isEarly: whether the period was a short one. Then those stay that have had
+    ///   markers: a late one must not end their next transaction.
+    mutating func forgetExpired(isEarly: Bool = false) {
         let indexes = committed.values.map(\.index).sorted()
         guard let old = expiry.beginPeriod(lastIndex: indexes.last ?? 0),
             let notKept = indexes.dropLast(ProducerExpiry.keptCount).last
         else { return }
-        forget(through: min(old, notKept))
+        forget(through: min(old, notKept)) { isEarly && $0.coordinatorEpoch >= 0 }
     }
 
     /// Forgets producers whose last batch is not after an index, unless their transaction is open.
-    private mutating func forget(through limit: UInt64) {
-        committed = committed.filter { $0.value.transactionStart != nil || $0.value.index > limit }
+    private mutating func forget(through limit: UInt64, sparing isSpared: (Producer) -> Bool) {
+        committed = committed.filter {
+            $0.value.transactionStart != nil || $0.value.index > limit || isSpared($0.value)
+        }
     }
 }

@@ -71,6 +71,8 @@ final class Shard {
     private(set) lazy var reassigner = Reassigner(self)
     /// Keeps the logs from growing for ever.
     private(set) lazy var upkeep = LogUpkeep(self)
+    /// Limits what all partitions remember of their producers.
+    private(set) lazy var producerMemory = ProducerMemory(self)
     /// What partitions share for the messages that they hold back.
     private(set) lazy var delays = DelayService(self)
     /// Runs work that takes too long for the event loop.
@@ -166,6 +168,7 @@ final class Shard {
         reassigner.tick()
         shares.tick()
         delays.tick(ticks)
+        producerMemory.tick(ticks)
         announceNews(ticks)
         metrics.shardBacklog.set(shared.limits.backlog.messageCount)
         guard ticks % 10 == 0 else { return upkeep.cleanNextLog() }
@@ -259,6 +262,7 @@ extension Shard {
         eventLoop.preconditionInEventLoop()
         let start = ContinuousClock.now
         let logs = takeOnePerGroup(logs)
+        var uncounted = 0
         for (place, log) in logs.enumerated() {
             let partition = makePartition(log.identity)
             do throws(RaftHostError) {
@@ -267,6 +271,12 @@ extension Shard {
                 throw UnreadableDirectory(id: log.directoryID, reason: error)
             }
             host(partition)
+            // The logs bring back producers that were forgotten, and there are no ticks yet.
+            uncounted += partition.producers.count
+            if uncounted > options.producersOfBrokerMax / 64 {
+                uncounted = 0
+                producerMemory.look()
+            }
             // The only voter need not wait for an election timeout.
             if partition.replica?.voters == [log.identity.node] {
                 if !holdIfRestored(partition) { manager.campaign(log.identity.group) }

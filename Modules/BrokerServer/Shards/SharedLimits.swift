@@ -31,6 +31,8 @@ public final class SharedLimits: Sendable {
     let sessionPartitions = Atomic(0)
     /// How many partitions their share sessions hold.
     let shareSessions = Mutex(ShareSessionRoom())
+    /// How many producers all replicas remember, as `ProducerMemory` counts them.
+    let producers = Atomic(0)
     /// How many messages all replicas hold back, half messages by their weight.
     let heldMessages = Atomic(0)
     /// The bytes of held messages that leaders move for cleanings, or have just moved.
