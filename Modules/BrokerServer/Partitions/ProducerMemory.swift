@@ -32,6 +32,28 @@ final class ProducerMemory {
     /// Looks once a second, and with every tick while the broker is crowded.
     func tick(_ ticks: UInt64) {
         if isCrowded || ticks % 10 == 0 { look() }
+        if ticks % 10 == 0 { limitRejections() }
+    }
+
+    /// Empties the largest tables of rejected batches while all of them have too much.
+    ///
+    /// They have a limit of their own, so that batches which are never stored push out no producer.
+    private func limitRejections() {
+        var excess = -part
+        for partition in shard.table.all { excess += partition.recentRejections.capacity }
+        guard excess > 0 else { return }
+        let largestFirst = shard.table.all.sorted {
+            $0.recentRejections.capacity > $1.recentRejections.capacity
+        }
+        for partition in largestFirst where excess > 0 {
+            excess -= partition.recentRejections.capacity
+            partition.recentRejections.forgetAll()
+        }
+    }
+
+    /// This shard's part of the limit.
+    private var part: Int {
+        shard.options.producersOfBrokerMax / shard.manager.directory.shards.count
     }
 
     /// Counts the producers, and forgets those that are too many.
@@ -47,7 +69,6 @@ final class ProducerMemory {
             }
         }
         // A shard may have more than its part while the others leave room.
-        let part = limit / shard.manager.directory.shards.count
         let excess = min(all - limit, counted - part)
         guard excess > 0 else { return }
         forget(excess)

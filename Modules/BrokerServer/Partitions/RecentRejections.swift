@@ -63,10 +63,15 @@ struct RecentRejections {
         if !gaps.isEmpty { gaps.removeValue(forKey: producerID) }
     }
 
+    /// For how many producers it holds memory; tables that were emptied one by one keep theirs.
+    var capacity: Int { oldest.capacity + gaps.capacity }
+
+    /// Forgets all producers, and gives the memory back.
+    mutating func forgetAll() { (oldest, gaps) = ([:], [:]) }
+
     /// Gives the memory back when nothing was rejected for longer than any client pauses.
     mutating func forgetIfOld(at now: @autoclosure () -> NIODeadline = .now()) {
-        if oldest.isEmpty, gaps.isEmpty { return }
-        if now() > lastNoted + .minutes(10) { (oldest, gaps) = ([:], [:]) }
+        if capacity > 0, now() > lastNoted + .minutes(10) { forgetAll() }
     }
 
     /// Whether a producer is remembered still.

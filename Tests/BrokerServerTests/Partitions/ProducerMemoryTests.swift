@@ -90,6 +90,27 @@ import Testing
         #expect(partition.producers.count == ProducerExpiry.keptCount)
     }
 
+    @Test func `beyond the broker's limit the largest table of rejections is emptied`() throws {
+        let manual = try makeBroker(limit: 1_000)
+        defer { manual.close() }
+        let quiet = try makePartition("quiet", at: manual)
+        let flooded = try makePartition("flooded", at: manual)
+        quiet.recentRejections.note(batch(1, 5))
+        for id in 1...2_000 as ClosedRange<Int64> { flooded.recentRejections.note(batch(id, 5)) }
+        manual.broker.shard.tick(10, isLed: false)
+        #expect(flooded.recentRejections.capacity == 0)
+        #expect(quiet.recentRejections.isOldest(batch(1, 5)))
+    }
+
+    @Test func `a table of rejections that has become empty gives its memory back`() {
+        var rejections = RecentRejections()
+        let now = NIODeadline.now()
+        rejections.note(batch(1, 5), at: now)
+        rejections.forget(1)
+        rejections.forgetIfOld(at: now + .hours(1))
+        #expect(rejections.capacity == 0)
+    }
+
     @Test func `a start keeps the limit before its first tick`() throws {
         let files = MemoryFiles()
         let before = try ManualBroker(on: [files])
