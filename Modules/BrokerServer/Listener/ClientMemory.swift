@@ -21,7 +21,7 @@ import Synchronization
 /// - Thread: the event loop of the connections.
 /// - Invariant: nobody waits for ever. What others hold ends with an answer, or with their
 ///   connection once they are too slow. Half-read produces get the rest of their memory from
-///   `ProduceReserve`. Of the others who wait, one after the other is favored: it finishes its
+///   `ProduceReserve`. Of the others, the one that has waited longest is favored: it finishes its
 ///   request, or is closed.
 final class ClientMemory {
     /// What a connection may hold however little is left: small requests always get through.
@@ -52,6 +52,8 @@ final class ClientMemory {
     /// What the requests of closed connections still hold, by address.
     private var leftBehind: [String: Int] = [:]
     private var waiting: Deque<KafkaConnection> = []
+    /// How many requests have begun to wait so far.
+    private var waitCount = 0
     /// How long the favored connection may be silent.
     private let silenceMax: TimeAmount
     /// The connection that may go on whatever is left; what it holds is not counted as shared.
@@ -237,6 +239,10 @@ extension ClientMemory {
 extension ClientMemory {
     /// Calls `connection.memoryIsFree` once it may take more.
     func wait(_ connection: KafkaConnection) {
+        if connection.waitNumber == nil {
+            waitCount += 1
+            connection.waitNumber = waitCount
+        }
         guard !connection.waitsForMemory else { return }
         connection.waitsForMemory = true
         waiting.append(connection)
@@ -247,6 +253,7 @@ extension ClientMemory {
 
     /// The connection has finished its request, or is closed: another one may be favored.
     func finished(_ connection: KafkaConnection) {
+        connection.waitNumber = nil
         if connection === favored { favored = nil }
     }
 
@@ -265,20 +272,33 @@ extension ClientMemory {
 
     /// Favors waiting connections one after the other, while each finishes its request at once.
     private func favorWaiting(countMax: Int, at now: NIODeadline) {
-        var count = 0
-        for _ in 0..<min(waiting.count, Self.wakesMax) where favored == nil && held < budget {
-            guard count < countMax, let first = waiting.popFirst() else { break }
-            if first.isClosed { continue }
-            if first.mayBeFavored, SharedLimits.begin(counts.isFavoring) {
-                favored = first
-                favoredSince = now
-                lastFavored = ObjectIdentifier(first)
-                count += 1
-                first.memoryIsFree()
-            } else {
-                waiting.append(first)
-            }
+        // A connection that finishes and waits again gets no second turn in this call.
+        let newest = waitCount
+        for _ in 0..<countMax where favored == nil && held < budget {
+            guard let place = placeOfNextFavored(upTo: newest),
+                SharedLimits.begin(counts.isFavoring)
+            else { return }
+            let connection = waiting.remove(at: place)
+            favored = connection
+            favoredSince = now
+            lastFavored = ObjectIdentifier(connection)
+            connection.memoryIsFree()
         }
+    }
+
+    /// Finds the connection whose request has waited longest, among those that may be favored.
+    ///
+    /// The order of the queue does not tell: each wake turns it by many places, so the same
+    /// connections can be passed over again and again.
+    private func placeOfNextFavored(upTo newest: Int) -> Int? {
+        var found: Int?
+        var least = newest + 1
+        for (place, connection) in waiting.enumerated() {
+            let number = connection.waitNumber ?? newest
+            guard number < least, !connection.isClosed, connection.mayBeFavored else { continue }
+            (found, least) = (place, number)
+        }
+        return found
     }
 
     /// Notes a trouble if requests have had to wait for a while; called once a second.

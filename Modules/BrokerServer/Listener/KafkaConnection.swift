@@ -97,6 +97,8 @@ final class KafkaConnection: ChannelDuplexHandler {
     private(set) var heldBytes = 0
     /// Whether it stands in the queue of `ClientMemory`.
     var waitsForMemory = false
+    /// The turn of its next request there; it is kept if the request has to wait again.
+    var waitNumber: Int?
     /// What it has of `ProduceReserve`, or has asked for.
     var loan: Loan?
     /// Whether it is closed and out of the list of connections; its requests may still wait.
