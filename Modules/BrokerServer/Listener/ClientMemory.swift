@@ -65,7 +65,7 @@ final class ClientMemory {
         }
     }
     private var favoredSince = NIODeadline.now()
-    /// The connection that was favored last, until it holds nothing any more.
+    /// The connection that was favored last, until nothing is left of its request.
     private var lastFavored: ObjectIdentifier?
     /// Whether it has given everything back, so that the next one need not wait for a tick.
     private var mayFavorEarly = false
@@ -172,11 +172,16 @@ final class ClientMemory {
     func change(by bytes: Int, of connection: KafkaConnection) {
         if let address = crowding.address, address == connection.peer { crowding.change(by: bytes) }
         if connection.isForgotten { changeLeftBehind(by: bytes, of: connection.peer) }
-        if lastFavored == ObjectIdentifier(connection), connection.heldBytes == 0 {
+        if lastFavored == ObjectIdentifier(connection), hasGivenBack(connection) {
             lastFavored = nil
             mayFavorEarly = true
         }
         change(by: bytes)
+    }
+
+    /// Whether nothing is left of a favored request; the next one may have begun to arrive.
+    private func hasGivenBack(_ connection: KafkaConnection) -> Bool {
+        connection.heldBytes == 0 || (connection !== favored && connection.hasNothingUnderWay)
     }
 
     /// Lets what a closed connection still holds count for its address; called once for each.
@@ -274,7 +279,7 @@ extension ClientMemory {
     private func favorWaiting(countMax: Int, at now: NIODeadline) {
         // A connection that finishes and waits again gets no second turn in this call.
         let newest = waitCount
-        for _ in 0..<countMax where favored == nil && held < budget {
+        for _ in 0..<countMax where favored == nil {
             guard let place = placeOfNextFavored(upTo: newest),
                 SharedLimits.begin(counts.isFavoring)
             else { return }
@@ -291,11 +296,16 @@ extension ClientMemory {
     /// The order of the queue does not tell: each wake turns it by many places, so the same
     /// connections can be passed over again and again.
     private func placeOfNextFavored(upTo newest: Int) -> Int? {
+        // Half-read requests can exceed the budget by themselves, since the least read may double
+        // a buffer. Only their ends free memory then, so they go on, but only one at a time.
+        let isOver = isExhausted
+        if isOver, lastFavored != nil || isFarOverBudget { return nil }
         var found: Int?
         var least = newest + 1
         for (place, connection) in waiting.enumerated() {
             let number = connection.waitNumber ?? newest
             guard number < least, !connection.isClosed, connection.mayBeFavored else { continue }
+            if isOver, connection.next != nil { continue }
             (found, least) = (place, number)
         }
         return found

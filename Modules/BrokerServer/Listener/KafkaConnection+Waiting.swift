@@ -26,6 +26,9 @@ extension KafkaConnection {
         return bytes > broker.memory.shareMax(of: self)
     }
 
+    /// Whether no dispatched request and no answer holds memory.
+    var hasNothingUnderWay: Bool { requestBytes + reservedBytes + readyBytes + unsentBytes == 0 }
+
     /// Whether a frame may be dispatched now.
     ///
     /// The length of an answer is not known before, and a few bytes can ask for gigabytes. So

@@ -66,4 +66,25 @@ import Testing
             #expect(isAnswered)
         }
     }
+
+    @Test func `above the budget each goes on when the last has given its memory back`() throws {
+        let manual = try ManualBroker()
+        defer { manual.close() }
+        let memory = manual.broker.memory
+        let clients = try Self.crowd(2, on: manual, held: 200 << 20)
+        try #require(memory.isExhausted)
+        clients[0].connection.reserve(100)
+        let isFirstAnswered = try Self.finish(clients[0], on: manual)
+        #expect(isFirstAnswered)
+        manual.broker.clients.tick(2, at: .now())
+        let isTooEarly = memory.isFavored(clients[1].connection)
+        #expect(!isTooEarly)
+
+        // The beginning of the first one's next request holds nobody up.
+        manual.receive(ByteBuffer(repeating: 0, count: 2), on: clients[0].channel)
+        clients[0].connection.reserve(-100)
+        Self.passTurns(manual)
+        let isSecondAnswered = try Self.finish(clients[1], on: manual)
+        #expect(isSecondAnswered)
+    }
 }
