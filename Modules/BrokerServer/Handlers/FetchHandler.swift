@@ -16,7 +16,10 @@ enum FetchHandler {
         _ request: KafkaRequest,
         _ reader: inout KafkaReader
     ) throws(KafkaCodecError) {
-        let body = try FetchRequest(reading: &reader, version: request.version)
+        let isLong = reader.bytesLeft > ClientMemory.smallMax
+        var body = try FetchRequest(reading: &reader, version: request.version)
+        // While it waited for records, those behind it would use up their time to be read.
+        if isLong, broker.memory.isAwaited(request.connection) { body.maxWaitMs = 0 }
         let session: FetchSession?
         do throws(KafkaError) {
             session = try FetchSession.find(for: body, request, broker)

@@ -256,6 +256,11 @@ extension ClientMemory {
     /// Whether this is the one connection that may go on while memory is short.
     func isFavored(_ connection: KafkaConnection) -> Bool { connection === favored }
 
+    /// Whether this connection was favored, and others wait for it to give its memory back.
+    func isAwaited(_ connection: KafkaConnection) -> Bool {
+        lastFavored == ObjectIdentifier(connection) && !waiting.isEmpty
+    }
+
     /// The connection has finished its request, or is closed: another one may be favored.
     func finished(_ connection: KafkaConnection) {
         connection.waitNumber = nil

@@ -87,4 +87,12 @@ import Testing
         let isSecondAnswered = try Self.finish(clients[1], on: manual)
         #expect(isSecondAnswered)
     }
+
+    @Test func `a favored fetch waits for records only if nobody waits for memory`() throws {
+        let manual = try ManualBroker()
+        defer { manual.close() }
+        let clients = try Self.crowd(3, on: manual, held: Self.sharedBytes, wait: 60_000)
+        let answered = try clients.map { try Self.finish($0, on: manual) }
+        #expect(answered == [true, true, false])
+    }
 }
