@@ -98,18 +98,17 @@ struct FetchResponseWriter {
 
     /// The parts end to end; the first one is the answer's head.
     mutating func finish() -> KafkaResponse {
-        guard let head = parts.first else {
-            return KafkaResponse(
-                head: KafkaRequest.withSize(writer, tailBytes: 0),
-                hasError: hasError
-            )
+        guard !parts.isEmpty else {
+            KafkaRequest.setSize(in: &writer, tailBytes: 0)
+            return KafkaResponse(head: writer.buffer, hasError: hasError)
         }
         if writer.buffer.readableBytes > 0 { parts.append(writer.buffer) }
-        let tail = Array(parts.dropFirst())
-        let tailBytes = tail.reduce(0) { $0 + $1.readableBytes }
-        var first = head
-        first.setInteger(Int32(clamping: head.readableBytes - 4 + tailBytes), at: head.readerIndex)
-        return KafkaResponse(head: first, tail: tail, hasError: hasError)
+        // It is taken out, so that it is not copied when it gets the size.
+        var head = parts.removeFirst()
+        let size = parts.reduce(head.readableBytes - 4) { $0 + $1.readableBytes }
+        let start = head.readerIndex
+        head.setInteger(Int32(clamping: size), at: start)
+        return KafkaResponse(head: head, tail: parts, hasError: hasError)
     }
 
     /// The places of `items` that follow each other with the same topic.

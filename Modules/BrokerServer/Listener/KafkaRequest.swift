@@ -34,10 +34,8 @@ struct KafkaRequest {
     func encode(_ body: (inout KafkaWriter) -> Void) -> KafkaResponse {
         var writer = startResponse()
         body(&writer)
-        return KafkaResponse(
-            head: Self.withSize(writer, tailBytes: 0),
-            hasError: writer.hasError
-        )
+        Self.setSize(in: &writer, tailBytes: 0)
+        return KafkaResponse(head: writer.buffer, hasError: writer.hasError)
     }
 
     /// Tells the connection that the answer to a produce is ready, which is written in its turn.
@@ -54,8 +52,9 @@ struct KafkaRequest {
 
     /// Hands over an answer whose body is encoded already.
     func answer(body: ByteBuffer, hasError: Bool) {
-        let head = Self.withSize(startResponse(), tailBytes: body.readableBytes)
-        finish(KafkaResponse(head: head, tail: [body], hasError: hasError))
+        var writer = startResponse()
+        Self.setSize(in: &writer, tailBytes: body.readableBytes)
+        finish(KafkaResponse(head: writer.buffer, tail: [body], hasError: hasError))
     }
 
     /// The request is owed no answer: a produce with acks=0.
@@ -110,11 +109,10 @@ struct KafkaRequest {
         ResponseHeader(correlationID: correlationID).write(to: &writer, api: api, version: version)
     }
 
-    static func withSize(_ writer: KafkaWriter, tailBytes: Int) -> ByteBuffer {
-        var buffer = writer.buffer
-        let size = buffer.readableBytes - 4 + tailBytes
-        buffer.setInteger(Int32(clamping: size), at: buffer.readerIndex)
-        return buffer
+    /// Fills in the size, in the writer itself: a change to a second reference would copy all.
+    static func setSize(in writer: inout KafkaWriter, tailBytes: Int) {
+        let size = writer.count - 4 + tailBytes
+        writer.setInteger(Int32(clamping: size), at: 0)
     }
 }
 

@@ -48,7 +48,10 @@ import Testing
         let answer = writer.finish()
         var bytes = answer.head
         for part in answer.tail { bytes.writeImmutableBuffer(part) }
-        let isSame = bytes == KafkaRequest.withSize(expected, tailBytes: 0)
+        let place = Self.address(of: expected.buffer)
+        KafkaRequest.setSize(in: &expected, tailBytes: 0)
+        #expect(Self.address(of: expected.buffer) == place)
+        let isSame = bytes == expected.buffer
         #expect(isSame)
         #expect(answer.hasError)
         #expect(Self.address(of: answer.tail.first) == Self.address(of: large.records))
