@@ -1,4 +1,5 @@
 import Compression
+import KafkaProtocol
 import Model
 import NIOCore
 import RecordBatch
@@ -15,9 +16,25 @@ public struct BatchCopy: Sendable {
     public let recordCount: Int
     /// The offsets of its records where they were read, as stretches without gaps.
     public let offsets: [Range<Int64>]
+    /// What is said to the leader with it.
+    private(set) var claim: CopyClaim?
 
     /// Its size in bytes.
     public var size: Int { bytes.count }
+
+    /// The same batch, which fails with `producerFenced` if somebody else was faster in copying.
+    ///
+    /// Only Martlet's brokers check that, and only for an idempotent producer.
+    ///
+    /// - Parameters:
+    ///   - end: the offset that it gets if nobody else has written since the copy was looked at.
+    ///   - clusterID: that of the source; copies from other clusters do not count.
+    public func claiming(_ end: Int64, from clusterID: String) -> BatchCopy {
+        var copy = self
+        let source = Int64(truncatingIfNeeded: xxh64(Array(clusterID.utf8)))
+        copy.claim = CopyClaim(source: source, end: end)
+        return copy
+    }
 
     /// Copies the records from an offset on; nil if nothing of the batch is to be copied.
     ///

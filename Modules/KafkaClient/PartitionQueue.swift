@@ -95,6 +95,7 @@ final class PartitionQueue {
             deadline: now + options.deliveryTimeout,
             sequence: nil
         )
+        batch.claim = copy.claim
         if let identity, !needsIdentity {
             batch.number(identity, sequence: nextSequence)
             advance(by: copy.recordCount)

@@ -22,6 +22,8 @@ final class ProduceBatch {
     private(set) var bytes: [UInt8]
     /// The sequence number of its first record, once it has one.
     private(set) var sequence: Int32?
+    /// What a mirror says with it.
+    var claim: CopyClaim?
     /// Whether a broker may have written it: it was sent, and no answer said otherwise.
     var mayExist = false
     /// What the last try ended with.
@@ -79,8 +81,10 @@ final class ProduceBatch {
         writer.writeInteger(partition.partition)
         writer.writeLength(bytes.count, flexible: flexible)
         bytes.withUnsafeBytes { writer.writeRawBytes($0) }
-        // No tags: of the partition, of the topic, of the request.
-        if flexible { for _ in 0..<3 { writer.writeUnsignedVarint(0) } }
+        guard flexible else { return }
+        // The tags: of the partition, of the topic, of the request.
+        if let claim { claim.write(to: &writer) } else { writer.writeUnsignedVarint(0) }
+        for _ in 0..<2 { writer.writeUnsignedVarint(0) }
     }
 }
 

@@ -33,6 +33,8 @@ final class FakeBroker: Sendable {
         var nextOffset: Int64 = 0
         var startOffset: Int64 = 0
         var producers: [Int64: Producer] = [:]
+        /// The producer of the last batch of a mirror, and the offset behind that batch.
+        var copier: (id: Int64, end: Int64)?
     }
 
     final class State {

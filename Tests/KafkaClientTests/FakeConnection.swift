@@ -287,7 +287,7 @@ final class FakeConnection: ChannelInboundHandler {
                 } else if state.leaders[key] ?? 0 != id {
                     answer.errorCode = KafkaError.notLeaderOrFollower.rawValue
                 } else {
-                    switch append(bytes, topic.name, Int(data.index)) {
+                    switch append(bytes, topic.name, Int(data.index), copyEnd: data.copyEnd) {
                     case .success(let offset): answer.baseOffset = offset
                     case .failure(let error): answer.errorCode = error.rawValue
                     }
@@ -299,11 +299,12 @@ final class FakeConnection: ChannelInboundHandler {
         return response
     }
 
-    /// Kafka's rules for the idempotent producer.
+    /// Kafka's rules for the idempotent producer, and Martlet's for mirrors of one source.
     private func append(
         _ bytes: [UInt8],
         _ topic: String,
-        _ index: Int
+        _ index: Int,
+        copyEnd: Int64 = -1
     ) -> Result<Int64, KafkaError> {
         guard var partition = state.topics[topic]?[index] else {
             return .failure(.unknownTopicOrPartition)
@@ -325,6 +326,14 @@ final class FakeConnection: ChannelInboundHandler {
             guard first == expected else { return .failure(.outOfOrderSequenceNumber) }
             producer.last = (producer.last + [[first, count, offset]]).suffix(5)
             partition.producers[header.producerID] = producer
+        }
+        if copyEnd >= 0 {
+            if let last = partition.copier, last.id != header.producerID,
+                copyEnd < min(last.end, offset)
+            {
+                return .failure(.producerFenced)
+            }
+            partition.copier = (header.producerID, offset + Int64(header.recordCount))
         }
         var batch = bytes
         withUnsafeBytes(of: offset.bigEndian) { batch.replaceSubrange(0..<8, with: $0) }

@@ -217,6 +217,53 @@ extension MirrorLoop {
         }
     }
 
+    @Test func `two mirrors of one topic copy each record once`() async throws {
+        try await withMirror { there, here, lines in
+            let source = ClusterClient(bootstrap: [there.address])
+            let target = ClusterClient(bootstrap: [here.address])
+            let writer = ClusterClient(bootstrap: [there.address])
+            let second = Task {
+                var loop = try await MirrorLoop.ofAll(from: source, to: target, ends: false)
+                loop.pauses.retry = .milliseconds(20)
+                loop.say = { line in lines.all.withLock { $0.append(line) } }
+                try await loop.run()
+            }
+            try await wait { lines.count("everything is copied") >= 2 }
+            try await ClusterClientTests.send(["c"], over: writer)
+            try await wait { lines.count("a second mirror") > 0 }
+            try await ClusterClientTests.send(["d"], over: writer)
+            try await wait { await here.values("orders").contains("d") }
+            #expect(await here.values("orders") == ["a", "b", "c", "d"])
+            second.cancel()
+            _ = await second.result
+            for client in [source, target, writer] { await client.close() }
+        }
+    }
+
+    @Test func `a mirror that is to end does not try for ever against another one`() async throws {
+        let (there, source) = try await ClusterClientTests.setUp(partitions: 2)
+        let (here, target) = try await ClusterClientTests.setUp(partitions: 2)
+        try await ClusterClientTests.send(["a", "b"], over: source)
+        await there.with { state in
+            state.clusterID = "other"
+            state.range = { $0 == .listDelayedMessages ? nil : KafkaVersions.advertised($0) }
+        }
+        await here.with { state in
+            state.otherIDs[PositionTopic.name] = UniqueID(high: 7, low: 1)
+            // Each session notes its positions first, and then sends the one batch.
+            state.mischief = { api, number in
+                api == .produce && number % 2 == 0 ? .refuse(.producerFenced) : .none
+            }
+        }
+        var loop = try await MirrorLoop.ofAll(from: source, to: target)
+        loop.pauses.retry = .milliseconds(20)
+        loop.say = { _ in }
+        let failure = await #expect(throws: ToolFailure.self) { try await loop.run() }
+        #expect(failure?.message == "another mirror seems to copy 'orders', too")
+        for client in [source, target] { await client.close() }
+        for broker in [there, here] { await broker.stop() }
+    }
+
     @Test func `a mirror that is to end fails if others wrote to the copy`() async throws {
         let (there, source) = try await ClusterClientTests.setUp(partitions: 2)
         let (here, target) = try await ClusterClientTests.setUp(partitions: 2)

@@ -210,6 +210,8 @@ private struct GoldenCheck {
         "ListDelayedMessagesResponse.messages.isUnreadable",
         "DescribeClusterResponse.authorization", "DescribeQuorumResponse.nodes.settings",
         "AlterUserScramCredentialsRequest.userCondition",
+        "ProduceRequest.topicData.partitionData.copySource",
+        "ProduceRequest.topicData.partitionData.copyEnd",
     ]
 
     /// Fields that Kafka has in this version and our message has not.

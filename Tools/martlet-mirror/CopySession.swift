@@ -12,6 +12,12 @@ final class CopySession: Sendable {
     struct Failure: Error {
         let partition: PartitionName?
         let error: KafkaClientError
+
+        /// The partition, if its leader says that another mirror may have been faster.
+        var overtaken: PartitionName? {
+            guard case .refused(.producerFenced, _) = error else { return nil }
+            return partition
+        }
     }
 
     private let copying: Copying
@@ -20,15 +26,17 @@ final class CopySession: Sendable {
     /// Prepares everything; `starts` says from where each partition goes on, and `tails` what must
     /// be compared first.
     ///
-    /// `ids` are those of the topics here, and `limits` their `max.message.bytes`.
+    /// `ids` are those of the topics here, and `limits` their `max.message.bytes`. `sourceID` is
+    /// the id of the cluster there.
     init(
         to target: ClusterClient,
         _ starts: [PartitionName: CopyStart],
         tails: [PartitionName: CopiedTail],
         ids: [String: UniqueID] = [:],
-        limits: [String: Int] = [:]
+        limits: [String: Int] = [:],
+        sourceID: String = ""
     ) async {
-        let copying = Copying(starts, tails, limits)
+        let copying = Copying(starts, tails, limits, sourceID)
         var options = ProducerOptions()
         options.topicIDs = ids
         // The copying holds back the source itself.
@@ -102,6 +110,8 @@ private final class Copying: Sendable {
         /// The end of the source, as the last answer had it.
         var sourceEnd: Int64 = 0
         var foundCount = 0
+        /// How many records were handed to the producer.
+        var sentCount: Int64 = 0
     }
 
     private struct State {
@@ -120,13 +130,16 @@ private final class Copying: Sendable {
 
     private let state: Mutex<State>
     private let limits: [String: Int]
+    private let sourceID: String
 
     init(
         _ starts: [PartitionName: CopyStart],
         _ tails: [PartitionName: CopiedTail],
-        _ limits: [String: Int]
+        _ limits: [String: Int],
+        _ sourceID: String
     ) {
         self.limits = limits
+        self.sourceID = sourceID
         var state = State()
         for (name, start) in starts {
             let tail = tails[name] ?? CopiedTail()
@@ -219,7 +232,11 @@ private final class Copying: Sendable {
             let limit = limits[batch.partition.topic] ?? MessageSize.bytesMax
             let parts = try BatchCopy.parts(of: batch, from: from, bytesMax: limit)
             if parts.isEmpty { partition.progress.skip(to: batch.next) }
+            var claimed: [BatchCopy] = []
             for part in parts {
+                let end = partition.end &+ partition.sentCount
+                claimed.append(part.copy.claiming(end, from: sourceID))
+                partition.sentCount += Int64(part.copy.recordCount)
                 partition.progress.send(part.copy, next: part.next)
                 state.bytesInFlight += part.copy.size
             }
@@ -227,7 +244,7 @@ private final class Copying: Sendable {
                 state.isPaused = true
                 state.consumer?.pause(true)
             }
-            return parts.map { $0.copy }
+            return claimed
         }
     }
 

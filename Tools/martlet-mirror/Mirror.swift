@@ -42,7 +42,9 @@ struct Mirror: ToolCommand {
             lost. Nothing is copied twice either, unless this cluster fails at the same moment, \
             somebody deletes that topic, or compaction or retention here deletes some of the \
             last records before the next start. Run one mirror for each topic: a second one on \
-            the same machine is refused, but one on another machine copies records twice. Let \
+            the same machine is refused. Mirrors on two machines hold each other up, and warn. \
+            They copy records twice if one of them or a broker here is Martlet 0.10.53 or \
+            older, or if this cluster is Kafka. Let \
             nobody else write to the copies before it has ended: the mirror warns of records that \
             come between its own, and --exit then ends with 1. Records that a topic has here \
             when its copying begins stay, and the mirror warns of them. If a partition there \

@@ -98,7 +98,7 @@ struct MirrorLoop {
             } catch let failure as CopySession.Failure {
                 let isPassing = failure.partition == nil || failure.error.isPassing
                 if isPassing, endsWhenCopied { throw failure.error }
-                handle(failure)
+                try handle(failure)
                 found = try await lookAgain()
                 tellOfReturn(after: failure.error)
             } catch let copies as UnreadableCopies {
@@ -138,7 +138,12 @@ struct MirrorLoop {
         return lines
     }
 
-    private mutating func handle(_ failure: CopySession.Failure) {
+    private mutating func handle(_ failure: CopySession.Failure) throws(ToolFailure) {
+        if let partition = failure.overtaken {
+            let line = try otherWriters.noteOvertaken(at: partition, endsWhenCopied: endsWhenCopied)
+            if let line { say(line) }
+            return
+        }
         // The next plan finds out what is lost, and says it better.
         if case .refused(.offsetOutOfRange, _) = failure.error { return }
         guard let partition = failure.partition, !failure.error.isPassing else {
@@ -294,7 +299,14 @@ struct MirrorLoop {
         let ids = found.targetIDs
         let sizes = try? await target.values(of: "max.message.bytes", ofTopics: Array(ids.keys))
         let limits = (sizes ?? [:]).compactMapValues { Int($0) }
-        return await CopySession(to: target, plan, tails: tails, ids: ids, limits: limits)
+        return await CopySession(
+            to: target,
+            plan,
+            tails: tails,
+            ids: ids,
+            limits: limits,
+            sourceID: notes.sourceID
+        )
     }
 
     private static let doubtsMax = 3
@@ -339,27 +351,6 @@ struct MirrorLoop {
 
     /// After so many looks somebody else writes there.
     private static let settlingLooksMax = 10
-
-    private func tell(_ remark: CopyStart.Remark?, _ name: PartitionName) {
-        switch remark {
-        // The latter is told once for a whole topic.
-        case nil, .appended: break
-        case .startedOver:
-            say("martlet mirror: \(name) is another one than before: it is copied from its start")
-        case .reused(let offset, let missed):
-            say(
-                "martlet mirror: \(name) has lost its records from offset \(offset) on there, and "
-                    + "uses these offsets again: the copy gets the new records behind the old"
-            )
-            if missed > 0 { tell(.missed(missed), name) }
-        case .missed(let count):
-            // The last run may have copied some of them after its last note.
-            say(
-                "martlet mirror: \(name) has lost up to \(Words.count(Int(count), "offset")) "
-                    + "there before they were copied"
-            )
-        }
-    }
 
     /// Looks after a session; gives what there is to copy now, or nil when everything is copied.
     private mutating func follow(

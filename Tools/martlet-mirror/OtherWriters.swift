@@ -4,6 +4,35 @@ import ToolSupport
 /// Finds copies to which somebody else writes while the mirror does.
 struct OtherWriters {
     private var toldTopics: Set<String> = []
+    private var overtakenCount = 0
+    private var lastOvertakenWord: ContinuousClock.Instant?
+
+    /// A mirror that is to end gives up when it is overtaken so often: it might never get its turn.
+    private static let overtakenMax = 3
+
+    /// Notes that a leader has refused a batch for another mirror's; gives a warning once a minute.
+    ///
+    /// This mirror goes on, since the other one may be the one that is about to be stopped. It may
+    /// also be none: a late batch of a killed mirror, or a new leader, can cause the same refusal.
+    mutating func noteOvertaken(
+        at partition: PartitionName,
+        endsWhenCopied: Bool
+    ) throws(ToolFailure) -> String? {
+        overtakenCount += 1
+        if endsWhenCopied, overtakenCount >= Self.overtakenMax {
+            throw ToolFailure(
+                .refused,
+                "another mirror seems to copy '\(printable(partition.topic))', too",
+                advice: "Run one mirror for each topic. If the other one has ended, run this again."
+            )
+        }
+        if let last = lastOvertakenWord, last.duration(to: .now) < .seconds(60) { return nil }
+        lastOvertakenWord = .now
+        return """
+            martlet mirror: warning: a second mirror seems to copy \(partition), too. This one \
+            goes on behind what is here already. Two mirrors hold each other up: stop one of them
+            """
+    }
 
     /// The warnings that are new; each topic gets one in a run.
     mutating func warnings(_ progress: [PartitionName: CopyProgress]) -> [String] {
@@ -12,7 +41,7 @@ struct OtherWriters {
         return topics.subtracting(toldTopics).sorted().map { topic in
             """
             martlet mirror: warning: somebody else writes to '\(topic)' here. If that is a second \
-            mirror of the same topic, records are copied twice: stop one of the two
+            mirror of the same topic, records may be copied twice: stop one of the two
             """
         }
     }
@@ -23,7 +52,7 @@ struct OtherWriters {
         throw ToolFailure(
             .refused,
             "somebody else has written to \(toldTopics.sorted().joined(separator: ", ")) meanwhile",
-            advice: "All records are copied. If that was a second mirror, they are there twice: "
+            advice: "All records are copied. If that was a second mirror, they may be there twice: "
                 + "delete the copy, and run one mirror."
         )
     }
@@ -44,7 +73,7 @@ extension PositionTopic {
         throw ToolFailure(
             .refused,
             "another mirror has begun to copy '\(printable(topic))' meanwhile",
-            advice: "Two mirrors of one topic write its records twice, so this one ends."
+            advice: "Run one mirror for each topic. This one ends."
         )
     }
 }

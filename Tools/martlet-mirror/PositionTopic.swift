@@ -17,7 +17,7 @@ struct PositionTopic {
 
     private let client: ClusterClient
     /// The source, since a cluster may have several mirrors.
-    private let sourceID: String
+    let sourceID: String
     /// The id of the topic that has this mirror's notes; zero if it is not known.
     private var id = UniqueID.zero
 

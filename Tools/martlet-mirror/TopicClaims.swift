@@ -2,7 +2,7 @@ import Glibc
 import KafkaClient
 import ToolSupport
 
-/// Keeps other mirrors on this machine away from topics: two would copy each record twice.
+/// Keeps other mirrors on this machine away from topics: two would hold each other up.
 ///
 /// A claim is a socket with an abstract name. It needs no file and no right, and ends with its
 /// process. A ``GroupLock`` would also count on other machines, but outlasts a killed mirror.

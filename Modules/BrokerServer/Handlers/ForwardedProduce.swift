@@ -27,6 +27,8 @@ struct ForwardedProduce: Sendable {
     let group: RaftGroupID
     /// What came for the partition.
     let records: ByteBuffer?
+    /// What a mirror has said with it.
+    let claim: CopyClaim?
     /// The API version of the request.
     let version: Int16
     /// Whose transaction the batch belongs to; nil if to none.
@@ -57,6 +59,7 @@ extension ProduceTable {
             origin: ForwardedProduce.Origin(shard: shard.others.number, ticket: ticket),
             group: group,
             records: takeRecords(of: part),
+            claim: parts[part].claim,
             version: version,
             transactionalID: requests[number].transactionalID,
             acks: requests[number].acks,
@@ -78,6 +81,7 @@ extension ProduceTable {
         requests[number].isStarted = true
         let part = addPart(to: number)
         parts[part].records = produce.records
+        parts[part].claim = produce.claim
         return part
     }
 

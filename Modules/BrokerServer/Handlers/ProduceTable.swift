@@ -37,6 +37,8 @@ final class ProduceTable {
         var group: RaftGroupID = 0
         /// The idempotent producer of the batch, if it has one.
         var producer: ProducerBatch?
+        /// What a mirror has said with the batch.
+        var claim: CopyClaim?
         var recordCount: Int32 = 0
         var bytes = 0
         /// The memory of a recompressed batch, beside that of its request.
@@ -145,8 +147,8 @@ extension ProduceTable {
             for place in 0..<partitions {
                 let partition: Int32 = try reader.readInteger()
                 let records = try reader.readNullableBytes(flexible: flexible)
-                if flexible { try reader.skipTaggedFields() }
                 let part = addPart(to: number)
+                if flexible { parts[part].claim = try CopyClaim.read(from: &reader) }
                 parts[part].partition = partition
                 parts[part].records = records
                 guard place == 0 else { continue }

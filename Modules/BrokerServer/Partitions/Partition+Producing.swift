@@ -79,7 +79,10 @@ extension Partition {
                 guard owner == produces.transactionalID(of: ticket) else {
                     return produces.end(ticket, .failed(.invalidProducerIDMapping))
                 }
-            case .accept: break
+            case .accept:
+                guard admitsCopy(producer, ticket, replica) else {
+                    return produces.end(ticket, .failed(.producerFenced))
+                }
             case .unconfirmed where !isConfirmed:
                 return confirm(batch, producer, acknowledgement, ticket)
             case .unconfirmed: lateBatches.begin(batch, producer)
@@ -97,6 +100,16 @@ extension Partition {
         replica.propose(payload, acknowledgement, ticket)
         isProposing = false
         noteProposed(payload.count)
+    }
+
+    /// False for a mirror's batch if another mirror may have copied its records already.
+    private func admitsCopy(
+        _ producer: ProducerBatch,
+        _ ticket: ProposalTicket,
+        _ replica: Replica
+    ) -> Bool {
+        guard let claim = produces.parts[produces.part(ticket)].claim else { return true }
+        return copiers.admit(claim, producer, logEnd: replica.nextStamp.baseOffset.rawValue)
     }
 
     /// Whether earlier batches of the same producer and transactional id wait for a coordinator.

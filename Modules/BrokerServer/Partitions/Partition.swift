@@ -129,6 +129,7 @@ public final class Partition {
     var trim: PendingTrim?
     private let producersMax: Int
     var recentRejections = RecentRejections()
+    var copiers = Copiers()
     /// When the last leader went; nil once another one is known to lead.
     var leaderlessSince: NIODeadline?
     /// When the broker began to serve, while this replica has heard of no leader since its start.
@@ -374,6 +375,7 @@ extension Partition: StateMachine {
         }
         if new.isLeader, new.term != old.term || !old.isLeader {
             proposedBytes = history.open.bytes
+            copiers = Copiers(logEnd: replica?.nextStamp.baseOffset.rawValue ?? .max)
         }
         if !new.isLeader || new.term != old.term {
             producers.dropProposals()

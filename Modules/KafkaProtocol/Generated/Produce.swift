@@ -71,6 +71,10 @@ public struct ProduceRequest: KafkaMessage {
             public var index: Int32 = 0
             /// `records`, in all versions.
             public var records: ByteBuffer? = nil
+            /// `copySource`, in versions 9 to 12.
+            public var copySource: Int64 = 0
+            /// `copyEnd`, in versions 9 to 12.
+            public var copyEnd: Int64 = -1
 
             /// All fields at their defaults.
             public init() {}
@@ -80,7 +84,21 @@ public struct ProduceRequest: KafkaMessage {
                 let flexible = version >= 9
                 index = try reader.readInteger(as: Int32.self)
                 records = try reader.readNullableBytes(flexible: flexible)
-                if flexible { try reader.skipTaggedFields() }
+                if flexible {
+                    let count = try reader.readTagCount()
+                    for _ in 0..<count {
+                        var field = try reader.readTaggedField()
+                        switch field.tag {
+                        case 10000:
+                            copySource = try field.reader.readInteger(as: Int64.self)
+                            try field.reader.expectEnd()
+                        case 10001:
+                            copyEnd = try field.reader.readInteger(as: Int64.self)
+                            try field.reader.expectEnd()
+                        default: break
+                        }
+                    }
+                }
             }
 
             /// Writes the fields of a version; the version must be in range.
@@ -88,7 +106,23 @@ public struct ProduceRequest: KafkaMessage {
                 let flexible = version >= 9
                 writer.writeInteger(index)
                 writer.writeNullableBytes(records, flexible: flexible)
-                if flexible { writer.writeUnsignedVarint(0) }
+                if flexible {
+                    // A tag whose value is the default is not written: old clients mis-skip tags.
+                    let count: UInt32 = (copySource == 0 ? 0 : 1) + (copyEnd == -1 ? 0 : 1)
+                    writer.writeUnsignedVarint(count)
+                    if copySource != 0 {
+                        writer.writeTaggedField(10000) {
+                            (body: inout KafkaWriter) in
+                            body.writeInteger(copySource)
+                        }
+                    }
+                    if copyEnd != -1 {
+                        writer.writeTaggedField(10001) {
+                            (body: inout KafkaWriter) in
+                            body.writeInteger(copyEnd)
+                        }
+                    }
+                }
             }
         }
     }
