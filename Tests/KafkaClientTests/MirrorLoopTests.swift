@@ -240,6 +240,30 @@ extension MirrorLoop {
         }
     }
 
+    @Test func `a mirror that comes back goes on where the other one is`() async throws {
+        let (there, source) = try await ClusterClientTests.setUp(partitions: 2)
+        let (here, target) = try await ClusterClientTests.setUp(partitions: 2)
+        await there.with { state in
+            state.clusterID = "other"
+            state.range = { $0 == .listDelayedMessages ? nil : KafkaVersions.advertised($0) }
+        }
+        await here.with { $0.otherIDs[PositionTopic.name] = UniqueID(high: 7, low: 1) }
+        try await ClusterClientTests.send(["a"], over: source)
+        var frozen = try await MirrorLoop.ofAll(from: source, to: target)
+        frozen.say = { _ in }
+        try await frozen.run()
+        for value in ["b", "c"] { try await ClusterClientTests.send([value], over: source) }
+        var second = try await MirrorLoop.ofAll(from: source, to: target)
+        second.say = { _ in }
+        try await second.run()
+        // Compaction has been faster here than there.
+        await here.with { state in _ = state.topics["orders"]?[0].batches.remove(at: 1) }
+        try await frozen.run()
+        #expect(await here.values("orders") == ["a", "c"])
+        for client in [source, target] { await client.close() }
+        for broker in [there, here] { await broker.stop() }
+    }
+
     @Test func `a mirror that is to end does not try for ever against another one`() async throws {
         let (there, source) = try await ClusterClientTests.setUp(partitions: 2)
         let (here, target) = try await ClusterClientTests.setUp(partitions: 2)

@@ -3,6 +3,12 @@ import Model
 import ToolSupport
 
 extension MirrorLoop {
+    /// Where the partitions of the source ended at a time.
+    struct SeenEnds {
+        var ends: [PartitionName: Int64]
+        var time: ContinuousClock.Instant
+    }
+
     /// Lets the commands that a text advises ask the source.
     func namingSource(_ text: String) -> String {
         AdvisedCommands.naming(cluster: sourceWords, in: text)

@@ -74,6 +74,7 @@ struct MirrorLoop {
         let earlier = try await notes.load()
         positions = earlier.positions
         noted = positions
+        notes.readEnd = earlier.end
         self.topics.overrides = earlier.overrides
         self.topics.otherPositions = earlier.others
         self.topics.settingsSource = groupSource ?? source
@@ -164,7 +165,7 @@ struct MirrorLoop {
             do throws(KafkaClientError) {
                 if try await notes.createIfMissing() {
                     say("martlet mirror: topic '\(PositionTopic.name)' was gone, and is made anew")
-                    noted = [:]
+                    (noted, notes.readEnd) = ([:], 0)
                     topics.overrides.markAllUnsaved()
                 }
                 let found = try await topics.look(after: positions)
@@ -276,13 +277,13 @@ struct MirrorLoop {
     }
 
     /// Finds out from where each partition goes on.
-    private func prepare(_ found: MirroredTopics.Found) async throws -> CopySession {
-        var plan = try await plan(found)
+    private mutating func prepare(_ found: MirroredTopics.Found) async throws -> CopySession {
+        var plan = try await planBehindOthers(found)
         // A new leader may not know its end at once: before all is copied again, look again.
         for _ in 0..<Self.doubtsMax where plan.values.contains(where: { $0.remark == .startedOver })
         {
             try await Task.sleep(for: pauses.retry)
-            plan = try await self.plan(found)
+            plan = try await planBehindOthers(found)
         }
         for (name, start) in plan { tell(start.remark, name) }
         let appended = plan.filter {
@@ -310,6 +311,17 @@ struct MirrorLoop {
     }
 
     private static let doubtsMax = 3
+
+    /// Plans from where this mirror is, or from where another one has come meanwhile.
+    private mutating func planBehindOthers(
+        _ found: MirroredTopics.Found
+    ) async throws -> [PartitionName: CopyStart] {
+        let own = try await plan(found)
+        let further = try await notes.positions(beyond: positions, own, found)
+        guard !further.isEmpty else { return own }
+        positions.merge(further) { $1 }
+        return try await plan(found)
+    }
 
     private func plan(
         _ found: MirroredTopics.Found
@@ -460,12 +472,6 @@ struct MirrorLoop {
 
     /// Whether records wait for long.
     private var isBehind: Bool { lastEnd.duration(to: .now) > pauses.word }
-
-    /// Where the partitions of the source ended at a time.
-    private struct SeenEnds {
-        var ends: [PartitionName: Int64]
-        var time: ContinuousClock.Instant
-    }
 
     /// Notes how far the partitions are that have moved on.
     private mutating func note(

@@ -59,6 +59,36 @@ struct OtherWriters {
 }
 
 extension PositionTopic {
+    /// The positions that another mirror has noted lately, where it is further than this one.
+    ///
+    /// To compare the copy with the source is not enough after a long stop: compaction or retention
+    /// may have removed records from the copy, and all behind these would be copied again.
+    ///
+    /// - Parameter plan: where this mirror would go on after its `own` positions.
+    mutating func positions(
+        beyond own: [PartitionName: CopyPosition],
+        _ plan: [PartitionName: CopyStart],
+        _ found: MirroredTopics.Found
+    ) async throws -> [PartitionName: CopyPosition] {
+        let grown = own.filter { name, position in
+            guard let start = plan[name] else { return false }
+            return start.tail.upperBound > position.target || start.remark == .startedOver
+        }
+        guard !grown.isEmpty else { return [:] }
+        let news = try await load(from: readEnd)
+        readEnd = news.end
+        return news.positions.filter { name, other in
+            let ids = found.ids(of: name.topic)
+            guard let position = own[name], other.topics == ids else { return false }
+            // The other one has begun with a topic that was made anew.
+            if position.topics != ids { return true }
+            // If the copy has lost records, notes from before that would hide the loss.
+            guard position.target >= 0 else { return false }
+            // With a newer epoch it may have dealt with offsets that the source uses again.
+            return (other.target, other.epoch ?? -1) > (position.target, position.epoch ?? -1)
+        }
+    }
+
     /// Fails if the records that copies have already are those of a mirror that has just begun.
     ///
     /// A mirror notes a position before it writes. So whoever sees its records sees that note, too.

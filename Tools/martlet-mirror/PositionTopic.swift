@@ -8,8 +8,8 @@ import ToolSupport
 /// The topic of the target in which mirrors note how far they are.
 ///
 /// - Shape: compacted; the key is `CLUSTER/TOPIC/PARTITION` with the id of the source, the value a
-///   ``CopyPosition`` as JSON. With `overrides` in place of the partition, the value is an
-///   ``Overrides/Note``; mirrors before 0.10.34 skip it.
+///   ``CopyPosition`` as JSON, whose first field `writer` stands for the process. With `overrides`
+///   in place of the partition, the value is an ``Overrides/Note``; mirrors before 0.10.34 skip it.
 struct PositionTopic {
     static let name = "martlet-mirror-positions"
     private static let partition = PartitionName(name, 0)
@@ -20,6 +20,10 @@ struct PositionTopic {
     let sourceID: String
     /// The id of the topic that has this mirror's notes; zero if it is not known.
     private var id = UniqueID.zero
+    /// Tells this mirror's notes from those of others.
+    private let writer = Int32.random(in: 0...Int32.max)
+    /// The offset up to which the notes have been read.
+    var readEnd: Int64 = 0
 
     private init(existingIn client: ClusterClient, sourceID: String) {
         self.client = client
@@ -91,14 +95,22 @@ struct PositionTopic {
     }
 
     /// What earlier starts have noted, and the positions of mirrors from other sources.
-    func load() async throws -> (
-        positions: [PartitionName: CopyPosition], overrides: Overrides, others: [CopyPosition]
+    ///
+    /// Positions that this mirror has noted itself are left out: one that was frozen notes an old
+    /// position when it wakes up, which would hide the newer one of another mirror.
+    ///
+    /// - Parameter offset: where to begin; `end` is where a later call can go on.
+    func load(from offset: Int64 = 0) async throws -> (
+        positions: [PartitionName: CopyPosition], overrides: Overrides, others: [CopyPosition],
+        end: Int64
     ) {
-        let start = try await client.offset(of: Self.partition, at: .earliest)
+        let first = try await client.offset(of: Self.partition, at: .earliest)
+        let start = max(first, offset)
         let end = try await client.offset(of: Self.partition, at: .latest)
         let records = Mutex<[String: FetchedRecord]>([:])
+        let ownStart = self.ownStart
         try await client.read([Self.partition: start..<max(start, end)]) { batch in
-            for record in try batch.records() {
+            for record in try batch.records() where record.value?.starts(with: ownStart) != true {
                 let key = String(decoding: record.key ?? [], as: UTF8.self)
                 records.withLock { $0[key] = record }
             }
@@ -121,8 +133,11 @@ struct PositionTopic {
                 overrides[parts[1]] = try Self.decode(Overrides.Note.self, from: value, about: key)
             }
         }
-        return (found, Overrides(overrides, store: self), others)
+        return (found, Overrides(overrides, store: self), others, end)
     }
+
+    /// How the value of each position begins that this mirror notes; readers skip the field.
+    private var ownStart: [UInt8] { Array("{\"writer\":\(writer),".utf8) }
 
     private static func decode<Value: Decodable>(
         _ type: Value.Type,
@@ -164,10 +179,12 @@ struct PositionTopic {
 
     /// The record that notes a position.
     func record(of name: PartitionName, _ position: CopyPosition) throws -> OutgoingRecord {
-        OutgoingRecord(
+        // Without its opening brace.
+        let fields = Array(try JSONEncoder().encode(position).dropFirst())
+        return OutgoingRecord(
             partition: Self.partition,
             key: Array("\(sourceID)/\(name.topic)/\(name.partition)".utf8),
-            value: Array(try JSONEncoder().encode(position)),
+            value: ownStart + fields,
             timestamp: Terminal.wallClockMilliseconds
         )
     }
