@@ -264,6 +264,8 @@ extension RaftNode {
     /// one. If it were dropped, a voter with a slow disk would be late in every further term, too.
     private mutating func handleLateVote(_ message: Message) {
         guard var granted = electors, message.term == term, !message.reject else { return }
+        // A pre-vote may have told meanwhile that this term can have had a leader already.
+        guard term > forgottenTerm else { return }
         if !granted.contains(message.from) { granted.append(message.from) }
         electors = granted
         guard tracker.config.voters.voteResult({ granted.contains($0) }) == .won else { return }

@@ -87,6 +87,24 @@ import Testing
         #expect(sent.of(.append).count == 4)
     }
 
+    @Test func `late votes do not elect in a term that a voter has forgotten`() throws {
+        let solo = SoloNode(of: 5, configure: { $0.preVote = true })
+        try solo.node.campaign()
+        solo.drain()
+        try solo.step(Message(type: .preVoteResponse, from: 2, term: 1))
+        try solo.step(Message(type: .preVoteResponse, from: 3, term: 1))
+        try solo.node.campaign()
+        solo.drain()
+        var telling = Message(type: .preVoteResponse, from: 4, term: 2)
+        telling.logTerm = 7
+        try solo.step(telling)
+        try solo.step(Message(type: .voteResponse, from: 2, term: 1))
+        try solo.step(Message(type: .voteResponse, from: 3, term: 1))
+        #expect(solo.node.role == .preCandidate)
+        try solo.step(Message(type: .preVoteResponse, from: 5, term: 2))
+        #expect(solo.node.term == 8)
+    }
+
     @Test func `late votes do not let a former leader win its term again`() throws {
         let solo = SoloNode()
         try solo.lead()
