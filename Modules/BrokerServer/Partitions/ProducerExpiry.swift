@@ -18,19 +18,29 @@ struct ProducerExpiry: Sendable {
     private var lastIndex: UInt64?
     /// How much of the period has passed; seconds.
     private var passed = 0
+    /// The same two for the short period.
+    ///
+    /// It runs beside the long one, since only that one forgets producers with transactions.
+    private var shortLastIndex: UInt64?
+    private var shortPassed = 0
 
     /// Lets time pass.
-    mutating func pass(seconds: Int) { passed += seconds }
+    mutating func pass(seconds: Int) {
+        passed += seconds
+        shortPassed += seconds
+    }
 
     /// Whether it is time to begin a period.
     var isDue: Bool { lastIndex == nil || passed >= Self.period }
 
     /// The same for a broker that is crowded.
-    var isDueEarly: Bool { passed >= Self.shortPeriod }
+    var isDueEarly: Bool { shortPassed >= Self.shortPeriod }
 
     /// Begins a period; returns the index up to which batches are older than a whole one.
-    mutating func beginPeriod(lastIndex index: UInt64) -> UInt64? {
-        defer { (lastIndex, passed) = (index, 0) }
-        return lastIndex
+    mutating func beginPeriod(lastIndex index: UInt64, isShort: Bool) -> UInt64? {
+        let old = isShort ? shortLastIndex : lastIndex
+        (shortLastIndex, shortPassed) = (index, 0)
+        if !isShort { (lastIndex, passed) = (index, 0) }
+        return old
     }
 }

@@ -448,7 +448,7 @@ extension ProducerState {
     ///   markers: a late one must not end their next transaction.
     mutating func forgetExpired(isEarly: Bool = false) {
         let indexes = committed.values.map(\.index).sorted()
-        guard let old = expiry.beginPeriod(lastIndex: indexes.last ?? 0),
+        guard let old = expiry.beginPeriod(lastIndex: indexes.last ?? 0, isShort: isEarly),
             let notKept = indexes.dropLast(ProducerExpiry.keptCount).last
         else { return }
         forget(through: min(old, notKept)) { isEarly && $0.coordinatorEpoch >= 0 }

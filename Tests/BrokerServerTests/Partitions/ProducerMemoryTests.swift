@@ -90,6 +90,28 @@ import Testing
         #expect(partition.producers.count == ProducerExpiry.keptCount)
     }
 
+    @Test func `producers with transactions expire after a day also while it is crowded`() throws {
+        let manual = try makeBroker(limit: 1_000)
+        defer { manual.close() }
+        let partition = try makePartition("t", at: manual)
+        let shard = manual.broker.shard
+        for id in 1...900 as ClosedRange<Int64> {
+            let marker = TransactionMarker(
+                producerID: id,
+                producerEpoch: 0,
+                coordinatorEpoch: 1,
+                isCommit: true
+            )
+            partition.producers.commit(marker, index: UInt64(id), offset: Offset(id))
+        }
+        shard.producerMemory.look()
+        for _ in 0..<3 { shard.upkeep.expireProducers(after: ProducerExpiry.shortPeriod) }
+        #expect(partition.producers.count == 900)
+        let periods = 2 * ProducerExpiry.period / ProducerExpiry.shortPeriod
+        for _ in 0..<periods { shard.upkeep.expireProducers(after: ProducerExpiry.shortPeriod) }
+        #expect(partition.producers.count == ProducerExpiry.keptCount)
+    }
+
     @Test func `beyond the broker's limit the largest table of rejections is emptied`() throws {
         let manual = try makeBroker(limit: 1_000)
         defer { manual.close() }
