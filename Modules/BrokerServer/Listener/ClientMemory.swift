@@ -181,7 +181,10 @@ final class ClientMemory {
 
     /// Whether nothing is left of a favored request; the next one may have begun to arrive.
     private func hasGivenBack(_ connection: KafkaConnection) -> Bool {
-        connection.heldBytes == 0 || (connection !== favored && connection.hasNothingUnderWay)
+        if connection.heldBytes == 0 { return true }
+        // A request that waits for a quota is not favored any more, but has all its memory.
+        let keepsFrame = (connection.next?.readableBytes ?? 0) > Self.smallMax
+        return connection !== favored && !keepsFrame && connection.hasNothingUnderWay
     }
 
     /// Lets what a closed connection still holds count for its address; called once for each.

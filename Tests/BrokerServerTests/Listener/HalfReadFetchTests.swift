@@ -88,6 +88,27 @@ import Testing
         #expect(isSecondAnswered)
     }
 
+    @Test func `above the budget nobody is favored while the last request still waits`() throws {
+        let manual = try ManualBroker()
+        defer { manual.close() }
+        let memory = manual.broker.memory
+        let clients = try Self.crowd(2, on: manual, held: 200 << 20)
+        let first = clients[0].connection
+        first.reserve(100)
+        _ = try Self.finish(clients[0], on: manual)
+        // As a quota leaves it: whole, not dispatched, and not favored any more.
+        first.next = ByteBuffer(repeating: 0, count: 20_000)
+        first.reserve(-100)
+        manual.broker.clients.tick(2, at: .now())
+        let isTooEarly = memory.isFavored(clients[1].connection)
+        #expect(!isTooEarly)
+        first.next = nil
+        first.countMemory()
+        Self.passTurns(manual)
+        let isFavored = memory.isFavored(clients[1].connection)
+        #expect(isFavored)
+    }
+
     @Test func `a favored fetch waits for records only if nobody waits for memory`() throws {
         let manual = try ManualBroker()
         defer { manual.close() }
