@@ -105,10 +105,21 @@ public final class BaseCopy: @unchecked Sendable {
         }
         let isLast = next == end
         base = try reading { () throws(DiskError) in
-            try writer.flush()
-            return isLast ? try writer.finish() : nil
+            try write(isLast: isLast)
         }
         return isLast ? nil : next
+    }
+
+    /// Writes what was taken; the answer is the base if that was all of it.
+    private func write(isLast: Bool) throws(DiskError) -> LogBase? {
+        do throws(DiskError) {
+            try writer.flush()
+            return isLast ? try writer.finish() : nil
+        } catch {
+            // The next try begins anew. Until then these files would take the room of all others.
+            if error.isOutOfRoom { try? writer.discard() }
+            throw error
+        }
     }
 
     private func malformed(_ reason: String) -> RaftLogError {

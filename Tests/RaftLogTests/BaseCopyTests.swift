@@ -301,6 +301,23 @@ import Testing
         _ = try Self.beginToMend(target)
     }
 
+    @Test func `a copy that runs out of room gives back what it has taken`() throws {
+        let source = try Source()
+        let target = try Harness()
+        try target.create(1001)
+        let copy = try Self.begin(source, target)
+        let first = try source.piece(from: 0).bytes
+        let next = try #require(try Self.add(first, to: copy, target))
+        let second = try source.piece(from: next).bytes
+        let used = target.files.usedBytes
+        target.files.setCapacity(used)
+        #expect(throws: RaftLogError.self) { try Self.add(second, to: copy, target) }
+        let left = target.files.paths.filter { $0.contains(".base/") }
+        #expect(left.isEmpty)
+        #expect(target.files.usedBytes < used)
+        #expect(target.failure.value == nil)
+    }
+
     // MARK: Damage on both sides
 
     static func beginToMend(
