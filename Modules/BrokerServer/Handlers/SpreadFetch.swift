@@ -18,6 +18,9 @@ struct GuestFetch: Hashable, Sendable {
 /// ends the waits of the others. If together they still have too little, each is asked again for
 /// more than it had.
 ///
+/// All are asked at once, so the limit of bytes is divided before anything is found. Shards that
+/// had more than they could give to the connection's last fetch get most of it.
+///
 /// - Thread: the event loop of the client's connection.
 /// - Invariant: the request is answered once. Only a read from disk can delay that beyond its
 ///   deadline.
@@ -29,6 +32,8 @@ final class SpreadFetch: WaitingFetch {
         var places: [Int] = []
         /// With less than this it waits.
         var bytesMin = 0
+        /// The most that it may give, apart from its first batch.
+        var bytesMax = 0
         var name = GuestFetch(shard: 0, number: 0)
         var isAnswered = false
         /// What it has found.
@@ -41,9 +46,8 @@ final class SpreadFetch: WaitingFetch {
     private var items: [FetchItem]
     private var limits: FetchLimits
     private var parts: [Part] = []
-    /// The most that all shards together, and that each of them may give.
+    /// The most that all shards together may give.
     private var bytesMax = 0
-    private var shareMax = 0
     private var missing = 0
     /// The bytes found so far; they count as the client's memory until they are answered or
     /// dropped.
@@ -93,9 +97,28 @@ final class SpreadFetch: WaitingFetch {
         ask()
     }
 
-    private func ask() {
+    /// Gives each part its limit; together they stay within that of the fetch.
+    private func divideLimit() {
         bytesMax = min(limits.bytesMax, request.connection.answerBytesMax)
-        shareMax = max(1, bytesMax / parts.count)
+        let busy = request.connection.busyShards
+        let busyCount = parts.count { busy.contains($0.shard) }
+        let even = bytesMax / parts.count
+        // The others keep a little: records may have come to them meanwhile.
+        let small = busyCount == 0 ? even : even / 4
+        let large = (bytesMax - small * (parts.count - busyCount)) / max(1, busyCount)
+        for part in parts.indices {
+            parts[part].bytesMax = max(1, busy.contains(parts[part].shard) ? large : small)
+        }
+    }
+
+    /// Whether a partition has records for the client beyond those that it is about to get.
+    private func hasMore(_ item: FetchItem) -> Bool {
+        let end = limits.readsCommitted ? item.lastStableOffset : item.highWatermark
+        return !item.hasNews && (item.endOffset ?? item.offset).rawValue < end
+    }
+
+    private func ask() {
+        divideLimit()
         missing = parts.count
         for part in parts.indices { parts[part].isAnswered = false }
         for part in parts.indices {
@@ -104,7 +127,7 @@ final class SpreadFetch: WaitingFetch {
             parts[part].name = name
             let wanted = parts[part].places.map { items[$0] }
             var limits = limits
-            (limits.bytesMin, limits.bytesMax) = (parts[part].bytesMin, shareMax)
+            (limits.bytesMin, limits.bytesMax) = (parts[part].bytesMin, parts[part].bytesMax)
             broker.ask(parts[part].shard) { [limits] broker, answer in
                 broker.fetch(wanted, limits, for: name, answer)
             } then: { found in
@@ -146,7 +169,7 @@ final class SpreadFetch: WaitingFetch {
         let bytes = parts.reduce(0) { $0 + $1.bytes }
         let mustAnswer =
             isHurried || bytes >= min(limits.bytesMin, bytesMax) || .now() >= limits.deadline
-            || parts.contains { $0.bytes >= shareMax }
+            || parts.contains { $0.bytes >= $0.bytesMax }
             || items.contains { $0.hasNews || $0.records != nil }
             // The rest does not fit, or something else than records has ended the wait: a shard
             // that does not wait would be asked again and again.
@@ -170,6 +193,10 @@ final class SpreadFetch: WaitingFetch {
     private func answer() {
         end()
         let bytes = keepWhatFits()
+        request.connection.busyShards.removeAll(keepingCapacity: true)
+        for part in parts where part.places.contains(where: { hasMore(items[$0]) }) {
+            request.connection.busyShards.append(part.shard)
+        }
         broker.metrics.fetched(bytes: bytes)
         FetchResponseWriter.answer(request, items, session, broker)
     }

@@ -37,6 +37,8 @@ final class KafkaConnection: ChannelDuplexHandler {
     var shortWaitsEnd = NIODeadline.distantPast
     /// The fetch session of this connection, if its client has begun one.
     var fetchSession: FetchSession?
+    /// The shards that had more records than its last `SpreadFetch` could take.
+    var busyShards: [Int] = []
     var searches = LeaderSearches()
     /// When its client is last known to have listened.
     var trust = ConnectionTrust()
