@@ -23,6 +23,10 @@ public struct ClientOptions: Sendable {
     ///
     /// It costs one request for each connection. A daemon leaves it off, to outlive its cluster.
     public var staysInOneCluster = false
+    /// Whether a change is sent again until the deadline while the controllers do not answer.
+    ///
+    /// Otherwise the timeout that the broker reports, after about ten seconds, is its outcome.
+    public var waitsForControllers = false
     /// The largest answer that is taken; 128 MiB.
     public var answerBytesMax = 128 << 20
     /// The clock by which a producer's records and the reading of ranges are given up.

@@ -1,5 +1,6 @@
 import KafkaProtocol
 import Model
+import NIOCore
 import Synchronization
 
 /// What the controller has answered to the last try of a request.
@@ -27,6 +28,42 @@ extension ClusterClient {
         _ api: ApiKey,
         _ request: Request,
         changes: Bool = true,
+        codes: @escaping @Sendable (Response) -> [Int16]
+    ) async throws(KafkaClientError) -> ControllerAnswer<Response> {
+        let end = NIODeadline.now() + options.deadline
+        var isDelayTold = false
+        while true {
+            // A try that has timed out does not count for `isRepeated`: after a long wait, a topic
+            // that exists may well be somebody else's.
+            let answer = try await askUntilAnswered(api, request, changes: changes, codes: codes)
+            let isSilent = Set(codes(answer.response)) == [KafkaError.requestTimedOut.rawValue]
+            guard options.waitsForControllers, isSilent, .now() + options.retryPause < end else {
+                return answer
+            }
+            if !isDelayTold {
+                let message = "the controllers did not answer"
+                options.onDelay?(.refused(.requestTimedOut, message: message))
+            }
+            isDelayTold = true
+            if changes { await noteUnanswered(api) }
+            try? await Task.sleep(for: .nanoseconds(options.retryPause.nanoseconds))
+            if Task.isCancelled { return answer }
+        }
+    }
+
+    /// Remembers that a request may have been carried out before it is sent again.
+    private func noteUnanswered(_ api: ApiKey) async {
+        await onLoop { core, done in
+            core.unanswered.insert(api)
+            done(())
+        }
+    }
+
+    /// Sends a request until a broker gives an answer, which may be that its time is over.
+    private func askUntilAnswered<Request: KafkaMessage, Response: KafkaMessage>(
+        _ api: ApiKey,
+        _ request: Request,
+        changes: Bool,
         codes: @escaping @Sendable (Response) -> [Int16]
     ) async throws(KafkaClientError) -> ControllerAnswer<Response> {
         _ = try? await once { core, done in core.describe([], done) }

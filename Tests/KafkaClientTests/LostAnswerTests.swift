@@ -113,6 +113,37 @@ import Testing
         await broker.stop()
     }
 
+    @Test(arguments: [true, false])
+    func `a client that waits for the controllers repeats a change until the deadline`(
+        comeBack: Bool
+    ) async throws {
+        let broker = try await FakeBroker.start()
+        await broker.create("orders", partitions: 1)
+        var options = ClientOptions()
+        options.deadline = comeBack ? .minutes(1) : .milliseconds(100)
+        options.retryPause = .milliseconds(5)
+        options.waitsForControllers = true
+        let client = ClusterClient(bootstrap: [broker.address], options: options)
+        await broker.with {
+            $0.mischief = { api, count in
+                guard api == .createTopics, count < 3 || !comeBack else { return .none }
+                return .refuse(.requestTimedOut)
+            }
+        }
+        let topics = ["new", "orders"].map {
+            NewTopic(name: $0, partitions: 1, replicationFactor: 1)
+        }
+        let outcomes = try await client.create(topics: topics, missing: ["new", "orders"])
+        let timeout = KafkaClientError.refused(.requestTimedOut, message: nil)
+        // Somebody else may have created it during the wait.
+        let exists = KafkaClientError.refused(.topicAlreadyExists, message: "it is there")
+        #expect(outcomes.count == 2)
+        #expect(outcomes.first?.error == (comeBack ? nil : timeout))
+        #expect(outcomes.last?.error == (comeBack ? exists : timeout))
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `a change that is never answered is remembered, but no trial`() async throws {
         let (broker, client) = try await ClusterClientTests.setUp(deadline: .milliseconds(100))
         await broker.with { $0.mischief = { api, _ in api == .createTopics ? .drop : .none } }

@@ -10,7 +10,9 @@ extension ClusterOptions {
         leadersOf topics: [String]? = [],
         _ body: (ClusterClient) async throws -> T
     ) async throws -> T {
-        try await withClient(clientID) { client in
+        try await withClient(clientID) { options in
+            options.waitsForControllers = givenTimeout != nil
+        } _: { client in
             _ = try await client.findCurrentMetadata(leadersOf: topics)
             return try await body(client)
         }

@@ -137,7 +137,9 @@ struct RightsOptions: ParsableArguments {
     ) async throws {
         let rules = rules(permission, user.text)
         warnOfOddNames()
-        try await cluster.withClient("martlet-acl") { client in
+        try await cluster.withClient("martlet-acl") { options in
+            options.waitsForControllers = cluster.givenTimeout != nil
+        } _: { client in
             let errors = try await client.add(rules: rules)
             var failure: KafkaClientError?
             for (rule, error) in zip(rules, errors) {
