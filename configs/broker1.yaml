@@ -238,7 +238,7 @@ message_bytes_max: 1MiB
 # hold most are read no further, and clients that are too slow are disconnected.
 # At least four times message_bytes_max. Below 128MiB no topic takes a message larger than a quarter
 # of it, whatever its max.message.bytes. What partitions remember of idempotent producers may take
-# about as much again: see MEMORY in brokerd(8).
+# about as much again, and so may open and aborted transactions, each: see MEMORY in brokerd(8).
 # unit: bytes, KiB, MiB, GiB | default: a quarter of MemoryMax=, else 256MiB | 64MiB to 64GiB
 client_memory_bytes: 256MiB
 

@@ -92,6 +92,7 @@ extension BrokerSettings {
         options.limits.memoryMax = clientMemoryMax(of: ProcessLimits.memoryMax())
         // A producer takes about 256 bytes in each partition.
         options.producersOfBrokerMax = options.limits.memoryMax / 256
+        options.partitionStateBytesMax = options.limits.memoryMax
         return options
     }
 

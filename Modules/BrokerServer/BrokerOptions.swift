@@ -68,6 +68,8 @@ public struct BrokerOptions: Sendable {
     public var producersMax = 20_000
     /// Producers that all partitions remember together; default 1,048,576.
     public var producersOfBrokerMax = 1 << 20
+    /// Memory for each kind of state that partitions cannot forget; default 256 MiB.
+    public var partitionStateBytesMax = 256 << 20
     /// Memory for the keys of the log that is being compacted; default 64 MiB, for 2 million keys.
     public var compactionMemoryBytes = 64 << 20
     /// Producer ids that are reserved at a time; default and limit 1,000.

@@ -379,11 +379,12 @@ extension MetricName {
         "martlet_troubles",
         .gauge,
         """
-        1 while a broker needs attention, by kind: groups, transactional_ids, share_groups, \
-        delayed_messages, connections and client_memory lack room; compaction fails; damaged_data; \
-        missing_directory; older_controllers; stale_metadata; hanging_reads; hanging_writes; \
-        late_writes; lost_state; lost_records; stalled_copy; stalled_move; stalled_transaction; \
-        other_members; internal_topic; refused_settings; unknown_room; a certificate has expired. \
+        1 while a broker needs attention, by kind: groups, transactional_ids, transactions, \
+        share_groups, delayed_messages, connections and client_memory lack room; compaction fails; \
+        damaged_data; missing_directory; older_controllers; stale_metadata; hanging_reads; \
+        hanging_writes; late_writes; lost_state; lost_records; stalled_copy; stalled_move; \
+        stalled_transaction; other_members; internal_topic; refused_settings; unknown_room; a \
+        certificate has expired. \
         Controllers have only refused_settings; hanging_writes; hanging_reads, which includes \
         reads that fail; and left_out, while they know no leader, have lost their data or are no \
         member. Their leader also has stalled_move, stalled_decommission and unreached_broker.

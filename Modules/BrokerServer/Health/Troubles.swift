@@ -15,6 +15,8 @@ enum Trouble: Equatable, Sendable {
     case groups(PartitionID)
     /// A partition of `__transaction_state` refuses new ids, or long lists of partitions.
     case transactionalIDs(PartitionID)
+    /// All partitions hold too many open or aborted transactions; this is one of the fullest.
+    case transactions(topic: String, partition: Int32)
     /// A partition has no place for another share group.
     case shareGroups(topic: String, partition: Int32)
     /// The broker holds as many delayed messages as it may.
@@ -62,6 +64,7 @@ enum Trouble: Equatable, Sendable {
     enum Kind: String, CaseIterable {
         case groups
         case transactionalIDs = "transactional_ids"
+        case transactions
         case shareGroups = "share_groups"
         case delayedMessages = "delayed_messages"
         case connections
@@ -91,6 +94,7 @@ enum Trouble: Equatable, Sendable {
         switch self {
         case .groups: .groups
         case .transactionalIDs: .transactionalIDs
+        case .transactions: .transactions
         case .shareGroups: .shareGroups
         case .delayedMessages, .unmovedMessages: .delayedMessages
         case .connections: .connections
@@ -120,7 +124,7 @@ enum Trouble: Equatable, Sendable {
         case .shareGroups(let topic, _), .compaction(let topic, _), .lostState(let topic, _): topic
         case .stalledCopy(let topic, _), .otherMembers(let topic, _): topic
         case .unmovedMessages(let topic, _), .stalledMove(let topic, _, _): topic
-        case .lateWrites(let topic, _): topic
+        case .lateWrites(let topic, _), .transactions(let topic, _): topic
         default: nil
         }
     }
@@ -133,6 +137,8 @@ enum Trouble: Equatable, Sendable {
         case .transactionalIDs(let number):
             "\(TopicName.transactionState.text)-\(number) refuses new transactional ids or "
                 + "transactions with many partitions"
+        case .transactions(let topic, let number):
+            "its partitions hold too many open or aborted transactions, such as \(topic)-\(number)"
         case .shareGroups(let topic, let number): "\(topic)-\(number) refuses new share groups"
         case .delayedMessages: "there is no room for more delayed messages and retries"
         case .unmovedMessages(let topic, let number):
@@ -185,6 +191,10 @@ enum Trouble: Equatable, Sendable {
             "martlet txn list shows the ids; a producer should keep its own when it starts again. "
                 + "Unused ones go after transactional_id_expiration_minutes, which can be lowered. "
                 + "martlet txn describe ID shows the partitions of a transaction."
+        case .transactions:
+            "The fullest refuse new ones, now or soon. Stop the client that makes them (martlet "
+                + "txn list), and let old records go: aborted ones stay as long as these. Or "
+                + "raise client_memory_bytes: see MEMORY in brokerd(8)."
         case .shareGroups:
             "Delete those that nobody needs: martlet group list --kind share; "
                 + "martlet group delete NAME"

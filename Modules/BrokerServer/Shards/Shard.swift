@@ -73,6 +73,8 @@ final class Shard {
     private(set) lazy var upkeep = LogUpkeep(self)
     /// Limits what all partitions remember of their producers.
     private(set) lazy var producerMemory = ProducerMemory(self)
+    /// Limits what all partitions hold and cannot forget.
+    private(set) lazy var partitionMemory = PartitionMemory(self)
     /// What partitions share for the messages that they hold back.
     private(set) lazy var delays = DelayService(self)
     /// Runs work that takes too long for the event loop.
@@ -172,6 +174,7 @@ final class Shard {
         announceNews(ticks)
         metrics.shardBacklog.set(shared.limits.backlog.messageCount)
         guard ticks % 10 == 0 else { return upkeep.cleanNextLog() }
+        partitionMemory.look()
         upkeep.tendLogs()
         upkeep.cleanLogs()
         lookAtReaders()

@@ -170,6 +170,10 @@ extension Partition {
                 return false
             }
         }
+        // Commits of offsets are spared: all users need their partition.
+        if question.user == nil, produces.shard.partitionMemory.refusesTransaction(in: self) {
+            return false
+        }
         let aborts = question.user.map { abortsOfUsers.count(of: $0) } ?? 0
         return !producers.transactions.hasTooManyAborted(own: aborts)
     }

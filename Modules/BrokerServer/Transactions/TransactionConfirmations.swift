@@ -126,6 +126,7 @@ struct TransactionConfirmations {
     /// A marker of the producer is on its way into the log.
     mutating func void(_ producerID: Int64) {
         count(confirmed.removeValue(forKey: producerID), -1)
+        confirmed.shrinkIfSparse()
         guard let names = pending[producerID]?.keys else { return }
         beginners.insert(producerID)
         for name in names { pending[producerID]?[name]?.isVoid = true }

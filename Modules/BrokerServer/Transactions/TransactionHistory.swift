@@ -69,6 +69,7 @@ struct TransactionHistory: Equatable, Sendable {
         let place = open.firstPosition { $0.firstOffset >= first }
         guard place < open.count, open[place].firstOffset == first else { return }
         let transaction = open.remove(at: place)
+        open.shrinkIfSparse()
         guard !isCommit else { return }
         aborted.append(
             AbortedTransaction(
@@ -83,7 +84,10 @@ struct TransactionHistory: Equatable, Sendable {
 
     /// Forgets the aborted ones that end before the log begins.
     mutating func trim(before start: Offset) {
+        let before = aborted.count
         while let first = aborted.first, first.lastOffset < start { aborted.removeFirst() }
+        // A deque never gives memory back by itself.
+        if aborted.count < before / 2 { aborted = Deque(Array(aborted)) }
     }
 
     /// Forgets the aborted ones that end before an offset, except the latest `kept`.

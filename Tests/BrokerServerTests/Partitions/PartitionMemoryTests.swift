@@ -1,0 +1,95 @@
+import DequeModule
+import Metadata
+import Model
+import NIOCore
+import NIOEmbedded
+import Testing
+
+@testable import BrokerServer
+
+@Suite struct PartitionMemoryTests {
+    /// A broker with room for 10 open transactions and 160 aborted ones.
+    private func makeBroker() throws -> ManualBroker {
+        try ManualBroker(options: { $0.partitionStateBytesMax = 5_120 })
+    }
+
+    private func makePartition(_ topic: String, at manual: ManualBroker) throws -> Partition {
+        manual.createTopic(topic)
+        return try #require(manual.broker.shard.table.partition(topic, 0))
+    }
+
+    private func setAborted(_ count: Int, in partition: Partition) {
+        let one = AbortedTransaction(
+            producerID: 1,
+            firstOffset: 0,
+            lastOffset: 0,
+            lastStableOffset: 1
+        )
+        partition.producers = ProducerState(
+            producersMax: 100,
+            committed: [:],
+            lostIndex: 0,
+            transactions: TransactionHistory(aborted: .init(repeatElement(one, count: count)))
+        )
+    }
+
+    /// Whether the partition has no room for a transaction of the producer.
+    private func refuses(_ partition: Partition, producer: Int64, user: Principal? = nil) -> Bool {
+        var result: KafkaError?
+        let question = TransactionConfirmations.Question(
+            transactionalID: "x",
+            producerID: producer,
+            epoch: 0,
+            addsPartition: false,
+            user: user
+        )
+        partition.confirm(question) { result = $0 }
+        return result == KafkaError.policyViolation
+    }
+
+    @Test func `too many aborted transactions are told early, and stop only the fullest`() throws {
+        let manual = try makeBroker()
+        defer { manual.close() }
+        let shard = manual.broker.shard
+        shard.transactionVerifier = ManualVerifier()
+        let quiet = try makePartition("quiet", at: manual)
+        let full = try makePartition("full", at: manual)
+        setAborted(10, in: quiet)
+        setAborted(100, in: full)
+        shard.tick(10, isLed: false)
+        let trouble = Trouble.transactions(topic: "full", partition: 0)
+        #expect(shard.shared.limits.troubles.current().contains(trouble))
+        #expect(!refuses(full, producer: 1))
+        setAborted(155, in: full)
+        shard.partitionMemory.look()
+        #expect(refuses(full, producer: 2))
+        #expect(!refuses(quiet, producer: 2))
+        #expect(!refuses(full, producer: 3, user: Principal("alice")), "a commit of offsets")
+        full.producers.trim(before: 1)
+        shard.partitionMemory.look()
+        #expect(!refuses(full, producer: 4))
+    }
+
+    @Test func `too many open transactions stop only new ones in the fullest`() throws {
+        let manual = try makeBroker()
+        defer { manual.close() }
+        let shard = manual.broker.shard
+        shard.transactionVerifier = ManualVerifier()
+        let quiet = try makePartition("quiet", at: manual)
+        let full = try makePartition("full", at: manual)
+        for id in 1...11 as ClosedRange<Int64> {
+            let batch = ProducerBatch(
+                producerID: id,
+                epoch: 0,
+                firstSequence: 0,
+                recordCount: 1,
+                kind: .transactional
+            )
+            full.producers.commit(batch, index: UInt64(id), baseOffset: id)
+        }
+        shard.partitionMemory.look()
+        #expect(refuses(full, producer: 12))
+        #expect(!refuses(full, producer: 11))
+        #expect(!refuses(quiet, producer: 12))
+    }
+}
