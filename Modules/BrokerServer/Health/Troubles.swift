@@ -19,6 +19,8 @@ enum Trouble: Equatable, Sendable {
     case transactions(topic: String, partition: Int32)
     /// A partition has no place for another share group.
     case shareGroups(topic: String, partition: Int32)
+    /// All share groups have too many unfinished records; this is one of the fullest partitions.
+    case shareRecords(topic: String, partition: Int32)
     /// The broker holds as many delayed messages as it may.
     case delayedMessages
     /// Delayed messages keep old segments of a partition, and the disk has no room to move them.
@@ -95,7 +97,7 @@ enum Trouble: Equatable, Sendable {
         case .groups: .groups
         case .transactionalIDs: .transactionalIDs
         case .transactions: .transactions
-        case .shareGroups: .shareGroups
+        case .shareGroups, .shareRecords: .shareGroups
         case .delayedMessages, .unmovedMessages: .delayedMessages
         case .connections: .connections
         case .clientMemory: .clientMemory
@@ -125,6 +127,7 @@ enum Trouble: Equatable, Sendable {
         case .stalledCopy(let topic, _), .otherMembers(let topic, _): topic
         case .unmovedMessages(let topic, _), .stalledMove(let topic, _, _): topic
         case .lateWrites(let topic, _), .transactions(let topic, _): topic
+        case .shareRecords(let topic, _): topic
         default: nil
         }
     }
@@ -140,6 +143,8 @@ enum Trouble: Equatable, Sendable {
         case .transactions(let topic, let number):
             "its partitions hold too many open or aborted transactions, such as \(topic)-\(number)"
         case .shareGroups(let topic, let number): "\(topic)-\(number) refuses new share groups"
+        case .shareRecords(let topic, let number):
+            "share groups have too many unfinished messages, such as in \(topic)-\(number)"
         case .delayedMessages: "there is no room for more delayed messages and retries"
         case .unmovedMessages(let topic, let number):
             "there is no room on its disk to move the delayed messages of \(topic)-\(number)"
@@ -198,6 +203,9 @@ enum Trouble: Equatable, Sendable {
         case .shareGroups:
             "Delete those that nobody needs: martlet group list --kind share; "
                 + "martlet group delete NAME"
+        case .shareRecords:
+            "Groups get fewer at a time meanwhile. Delete those that nobody needs (martlet group "
+                + "list --kind share), or raise client_memory_bytes: see MEMORY in brokerd(8)."
         case .delayedMessages:
             "martlet delayed list TOPIC shows them. Cancel some, or raise delayed_messages_max. "
                 + "This is said for up to a minute after there is room again."

@@ -91,7 +91,9 @@ public final class Partition {
 
     var producers: ProducerState
     /// What share groups have done with the records, as far as that is committed.
-    var shares = ShareTable()
+    var shares = ShareTable() { didSet { shareLoad = nil } }
+    /// `shares.load`, as `PartitionMemory` has counted it; nil after a change.
+    var shareLoad: Int?
     /// Decides for the share groups while this replica leads; nil until there are any.
     var shareLeader: ShareLeader?
     /// Batches that wait until their transactions are confirmed.

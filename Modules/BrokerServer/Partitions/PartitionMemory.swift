@@ -3,7 +3,7 @@ import Synchronization
 
 /// Limits the sum of what all partitions of a broker hold and cannot forget.
 ///
-/// Beyond a limit, leaders let no more in. Copies that follow count, but have to take everything.
+/// Beyond a limit, leaders let less in. Copies that follow count, but have to take everything.
 /// - Thread: the shard's event loop; each shard has its own, and all count together.
 final class PartitionMemory {
     /// What some partitions hold.
@@ -11,11 +11,14 @@ final class PartitionMemory {
         var partitions = 0
         var openTransactions = 0
         var abortedTransactions = 0
+        /// As in `ShareTable.load`.
+        var shareRuns = 0
 
         fileprivate mutating func add(_ times: Int, _ other: Load) {
             partitions += times * other.partitions
             openTransactions += times * other.openTransactions
             abortedTransactions += times * other.abortedTransactions
+            shareRuns += times * other.shareRuns
         }
     }
 
@@ -30,6 +33,11 @@ final class PartitionMemory {
     /// An open transaction takes about 512 bytes in each partition, with its producer.
     private var openMax: Int { shard.options.partitionStateBytesMax / 512 }
     private var abortedMax: Int { shard.options.partitionStateBytesMax / 32 }
+    /// A leader has each run twice, which takes about 120 bytes.
+    private var shareRunsMax: Int { shard.options.partitionStateBytesMax / 256 }
+
+    /// Whether share groups get fewer records: see `ShareRules.narrow`.
+    var hasTooManyShareRuns: Bool { all.shareRuns > shareRunsMax }
 
     /// Counts anew, and names partitions that hold too much; once a second.
     func look() {
@@ -38,6 +46,9 @@ final class PartitionMemory {
             own.partitions += 1
             own.openTransactions += partition.producers.transactions.open.count
             own.abortedTransactions += partition.producers.transactions.aborted.count
+            // Very many groups that do nothing must not keep a broker busy.
+            if partition.shareLoad == nil { partition.shareLoad = partition.shares.load }
+            own.shareRuns += partition.shareLoad ?? 0
         }
         var change = own
         change.add(-1, counted)
@@ -55,6 +66,9 @@ final class PartitionMemory {
         }
         if let full = opening ?? aborting {
             shard.shared.limits.troubles.note(.transactions(topic: full.topic, partition: full.id))
+        }
+        if let full = fullest(all.shareRuns, shareRunsMax, { $0.shareLoad ?? 0 }) {
+            shard.shared.limits.troubles.note(.shareRecords(topic: full.topic, partition: full.id))
         }
     }
 

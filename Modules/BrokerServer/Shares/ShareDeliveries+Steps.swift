@@ -109,7 +109,7 @@ extension ShareDeliveries {
             unfinished += run.count
             if run.lock?.isInherited == false { locked += run.count }
         }
-        return (rules.locksMax - locked, ShareRules.unfinishedMax - unfinished)
+        return (rules.locksMax - locked, rules.unfinishedLimit - unfinished)
     }
 
     /// By so much the clock of a former leader may differ; milliseconds.

@@ -56,7 +56,13 @@ final class ShareLeader {
     }
 
     /// The rules of a group for this partition, as the settings are now.
-    func rules(of group: String) -> ShareRules { service.rules(of: group, in: partition?.topic) }
+    func rules(of group: String) -> ShareRules {
+        var rules = service.rules(of: group, in: partition?.topic)
+        if service.shard?.partitionMemory.hasTooManyShareRuns == true {
+            rules.narrow(groups: table.groups.count)
+        }
+        return rules
+    }
 
     /// The first offset that members may not see.
     func logEnd(_ rules: ShareRules) -> Int64 {

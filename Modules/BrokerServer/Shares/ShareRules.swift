@@ -18,11 +18,16 @@ struct ShareRules: Sendable {
     var deadLetterTopic: String?
     /// Whether such a topic may have been set while this broker was away.
     var mayBeOld = false
+    /// `unfinishedMax`, or less while the broker lacks memory.
+    var unfinishedLimit = ShareRules.unfinishedMax
 
     /// With so many records that are not done, a group gets no new ones of the partition.
     ///
     /// That limits the size of its state while records wait for their next try.
     static let unfinishedMax: Int64 = 20_000
+
+    /// What all groups of a partition share instead while the broker lacks memory.
+    static let narrowUnfinishedMax = 4_000
 
     /// While more released records wait for their last try, they do not get it one by one.
     ///
@@ -47,6 +52,14 @@ struct ShareRules: Sendable {
         reset = group.shareAutoOffsetReset
         backoff = topic?.retryBackoff ?? RetryBackoff()
         deadLetterTopic = topic?.deadLetterTopic
+    }
+
+    /// Leaves a group an equal part of `narrowUnfinishedMax`, as one of so many in its partition.
+    ///
+    /// Nothing is refused or given up: records that wait still get their tries.
+    mutating func narrow(groups: Int) {
+        unfinishedLimit = Int64(max(1, Self.narrowUnfinishedMax / max(1, groups)))
+        locksMax = min(locksMax, unfinishedLimit)
     }
 }
 

@@ -138,6 +138,7 @@ struct ShareDeliveries: Equatable, Sendable {
         }
         for run in old.reversed() { new.join(run) }
         runs.replaceSubrange(touched, with: new)
+        runs.shrinkIfSparse()
     }
 
     /// Forgets the offsets whose records are deleted.
@@ -145,6 +146,7 @@ struct ShareDeliveries: Equatable, Sendable {
         guard offset > start else { return }
         end = max(end, offset)
         runs.removeFirst(place(of: offset))
+        runs.shrinkIfSparse()
         if !runs.isEmpty { runs[0].first = max(runs[0].first, offset) }
     }
 

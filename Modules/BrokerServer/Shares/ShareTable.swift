@@ -42,6 +42,18 @@ struct ShareTable: Equatable, Sendable {
         (1...nameBytesMax).contains(name.utf8.count) && name.utf8.allSatisfy { $0 < 0x80 }
     }
 
+    /// How many runs there are, or can soon be: each locked record may end in another way.
+    var load: Int {
+        var sum = 0
+        for deliveries in groups.values {
+            for run in deliveries.runs {
+                // Damage could name any range, and the sum must not overflow.
+                sum += run.lock == nil ? 1 : Int(min(run.count, ShareRules.unfinishedMax))
+            }
+        }
+        return sum
+    }
+
     /// Takes a note.
     ///
     /// - Parameter logStart: records may have been deleted since the note was made.

@@ -8,7 +8,7 @@ import Testing
 @testable import BrokerServer
 
 @Suite struct PartitionMemoryTests {
-    /// A broker with room for 10 open transactions and 160 aborted ones.
+    /// A broker with room for 10 open transactions and 160 aborted ones, and 20 runs.
     private func makeBroker() throws -> ManualBroker {
         try ManualBroker(options: { $0.partitionStateBytesMax = 5_120 })
     }
@@ -91,5 +91,43 @@ import Testing
         #expect(refuses(full, producer: 12))
         #expect(!refuses(full, producer: 11))
         #expect(!refuses(quiet, producer: 12))
+    }
+
+    @Test func `share groups get fewer records while too many are unfinished`() throws {
+        let manual = try makeBroker()
+        defer { manual.close() }
+        let shard = manual.broker.shard
+        let partition = try makePartition("t", at: manual)
+        func apply(_ content: ShareNote.Content, to group: String) {
+            partition.shares.apply(ShareNote(group: group, content: content), logStart: 0)
+        }
+        for number in 0..<100 { apply(.begin(0), to: "g\(number)") }
+        let leader = try #require(partition.leadShares())
+        func room(of deliveries: ShareDeliveries) -> Int64? {
+            shard.partitionMemory.look()
+            let now = ShareTime(uptime: 0, unix: 0)
+            return deliveries.next(below: 10_000, leader.rules(of: "g1"), now)?.count
+        }
+        #expect(room(of: ShareDeliveries(at: 0)) == 2_000)
+        let lock = ShareLock(holder: 1, milliseconds: 1_000)
+        let run = ShareRun(first: 0, last: 29, deliveries: 1, state: .locked(lock))
+        apply(.change([run]), to: "g0")
+        #expect(room(of: ShareDeliveries(at: 0)) == 40)
+        let trouble = Trouble.shareRecords(topic: "t", partition: 0)
+        #expect(shard.shared.limits.troubles.current().contains(trouble))
+        var waiting = ShareDeliveries(at: 0)
+        waiting.apply([ShareRun(first: 0, last: 999)])
+        #expect(room(of: waiting) == 40, "retries go on")
+        apply(.remove, to: "g0")
+        #expect(room(of: ShareDeliveries(at: 0)) == 2_000)
+    }
+
+    @Test func `finished records of a share group leave no memory behind`() {
+        var deliveries = ShareDeliveries(at: 0)
+        let offsets: [Int64] = Array(0..<1_000)
+        deliveries.apply(offsets.map { ShareRun(first: 2 * $0, last: 2 * $0, state: .done) })
+        #expect(deliveries.runs.count == 999)
+        deliveries.apply([ShareRun(first: 0, last: 1_998, state: .done)])
+        #expect(deliveries.runs.isEmpty && deliveries.runs.capacity <= 16)
     }
 }
