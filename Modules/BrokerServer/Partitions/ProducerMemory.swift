@@ -15,6 +15,12 @@ import Telemetry
 /// - Thread: the shard's event loop; each shard has its own, and all count together.
 /// - Source: Redpanda's `max_concurrent_producer_ids`.
 final class ProducerMemory {
+    /// A partition with no more producers than this forgets no active one, even beyond the limit.
+    ///
+    /// Some hundred honest producers on thousands of partitions exceed the limit, too. A message
+    /// that is stored twice would hurt them more than the memory does.
+    static let sparedCount = 1_000
+
     private unowned let shard: Shard
     /// This shard's part of `SharedLimits.producers`.
     private var counted = 0
@@ -85,13 +91,13 @@ final class ProducerMemory {
         return shard.shared.limits.producers.add(change, ordering: .relaxed).newValue
     }
 
-    /// Forgets at least so many in the fullest partitions, unless all are down to the last ones.
+    /// Forgets at least so many in the fullest partitions, unless all are spared.
     private func forget(_ count: Int) {
         let partitions = shard.table.all
         var left = count
         var level = partitions.map { $0.producerLoad }.max() ?? 0
-        while level > ProducerExpiry.keptCount {
-            level = max(level - level / 16, ProducerExpiry.keptCount)
+        while level > Self.sparedCount {
+            level = max(level - level / 16, Self.sparedCount)
             for partition in partitions where partition.producerLoad > level {
                 let before = partition.producerLoad
                 shard.metrics.producersForgotten.add(partition.forgetSomeProducers())

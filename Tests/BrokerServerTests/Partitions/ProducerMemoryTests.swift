@@ -52,24 +52,33 @@ import Testing
     }
 
     @Test func `beyond the broker's limit only the fullest partitions forget`() throws {
-        let manual = try makeBroker(limit: 2_000)
+        let manual = try makeBroker(limit: 4_000)
         defer { manual.close() }
         let quiet = try makePartition("quiet", at: manual)
         let first = try makePartition("first", at: manual)
         let second = try makePartition("second", at: manual)
-        commit(1...300, in: &quiet.producers)
+        commit(1...900, in: &quiet.producers)
         first.producers.commit(batch(1, kind: .transactional), index: 1, baseOffset: 1)
-        commit(2...5_000, in: &first.producers)
-        commit(1...3_000, in: &second.producers)
+        commit(2...10_000, in: &first.producers)
+        commit(1...6_000, in: &second.producers)
         let shard = manual.broker.shard
         shard.tick(10, isLed: false)
         let sum = quiet.producers.count + first.producers.count + second.producers.count - 1
-        #expect(sum > 1_500 && sum <= 2_000)
-        #expect(quiet.producers.count == 300)
+        #expect(sum > 3_000 && sum <= 4_000)
+        #expect(quiet.producers.count == 900)
         #expect(first.producers.standing(of: 1)?.isOpen == true)
-        #expect(first.producers.check(batch(5_000)) == .duplicate(baseOffset: 5_000))
+        #expect(first.producers.check(batch(10_000)) == .duplicate(baseOffset: 10_000))
         #expect(shard.metrics.producersRemembered.value == Double(sum))
-        #expect(shard.metrics.producersForgotten.value == UInt64(8_299 - sum))
+        #expect(shard.metrics.producersForgotten.value == UInt64(16_899 - sum))
+    }
+
+    @Test func `some hundred producers in each of many partitions all stay`() throws {
+        let manual = try makeBroker(limit: 1_000)
+        defer { manual.close() }
+        let partitions = try (1...10).map { try makePartition("t\($0)", at: manual) }
+        for partition in partitions { commit(1...300, in: &partition.producers) }
+        manual.broker.shard.tick(10, isLed: false)
+        #expect(partitions.allSatisfy { $0.producers.count == 300 })
     }
 
     @Test func `silent producers expire early only while the broker is crowded`() throws {
@@ -138,7 +147,7 @@ import Testing
         let before = try ManualBroker(on: [files])
         before.createTopic("t")
         let client = try before.connect()
-        for id in 1...300 as ClosedRange<Int64> {
+        for id in 1...1_500 as ClosedRange<Int64> {
             let records = testBatch(["a"], producer: (id, 0, 0))
             let request = ServingTests.produceRequest("t", 0, records)
             before.receive(TestClient.frame(.produce, 9, request), on: client)
@@ -148,10 +157,10 @@ import Testing
         let manual = try ManualBroker(
             on: [files],
             cluster: before.controller.cluster,
-            options: { $0.producersOfBrokerMax = 200 }
+            options: { $0.producersOfBrokerMax = 1_200 }
         )
         defer { manual.close() }
         let partition = try #require(manual.broker.shard.table.partition("t", 0))
-        #expect(partition.producers.count > 100 && partition.producers.count <= 200)
+        #expect(partition.producers.count > 1_000 && partition.producers.count <= 1_200)
     }
 }
