@@ -108,7 +108,11 @@ import Testing
     @Test func `late votes do not let a former leader win its term again`() throws {
         let solo = SoloNode()
         try solo.lead()
-        let restarted = SoloNode(storage: solo.storage, configure: { $0.preVote = true })
+        let restarted = SoloNode(
+            hardState: solo.storage.hardState,
+            storage: solo.storage,
+            configure: { $0.preVote = true }
+        )
         let deposed = SoloNode(configure: { config in
             config.preVote = true
             config.checkQuorum = true
