@@ -116,6 +116,7 @@ final class DirectWriter: Sendable {
                 // A short write that ends within a block cannot go on from there.
                 if result == 0 || result % blockBytes != 0 { return (done, EINVAL) }
                 written += result
+                ChangeCount.note()
             }
             done += piece
         }

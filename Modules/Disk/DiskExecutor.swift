@@ -54,8 +54,12 @@ public final class ThreadExecutor: DiskExecutor {
         return number.isMultiple(of: 2) ? nil : number
     }
 
-    /// How many jobs have ended, and how often one has noted progress.
-    public var stepCount: UInt64 { mailbox.steps.load(ordering: .relaxed) / 2 }
+    /// How many jobs have ended, and how often one has changed the disk or noted progress.
+    ///
+    /// A change leaves ``runningJob`` as it is: clients still wait for the whole job.
+    public var stepCount: UInt64 {
+        mailbox.steps.load(ordering: .relaxed) / 2 &+ mailbox.changes.value
+    }
 
     /// Gives the running job a new number.
     public func noteProgress() { mailbox.steps.wrappingAdd(2, ordering: .relaxed) }
@@ -88,15 +92,19 @@ private func threadMain(_ argument: UnsafeMutableRawPointer?) -> UnsafeMutableRa
     guard let argument else { return nil }
     let start = Unmanaged<ThreadStart>.fromOpaque(argument).takeRetainedValue()
     nameThisThread(start.name)
+    start.mailbox.changes.counting { runJobs(of: start.mailbox) }
+    return nil
+}
+
+private func runJobs(of mailbox: Mailbox) {
     var jobs: [@Sendable () -> Void] = []
-    while start.mailbox.take(&jobs) {
+    while mailbox.take(&jobs) {
         for job in jobs {
-            start.mailbox.steps.wrappingAdd(1, ordering: .relaxed)
+            mailbox.steps.wrappingAdd(1, ordering: .relaxed)
             job()
-            start.mailbox.steps.wrappingAdd(1, ordering: .relaxed)
+            mailbox.steps.wrappingAdd(1, ordering: .relaxed)
         }
     }
-    return nil
 }
 
 /// `pthread_setname_np` is hidden behind a feature macro; the kernel's file does the same.
@@ -120,6 +128,7 @@ private final class Mailbox: @unchecked Sendable {
     private var isClosed = false
     /// Counts the beginnings and ends of jobs, so it is odd while one runs.
     let steps = Atomic<UInt64>(0)
+    let changes = ChangeCount()
 
     init() {
         pthread_mutex_init(mutex, nil)
@@ -162,19 +171,12 @@ private final class Mailbox: @unchecked Sendable {
 /// An executor whose jobs run when a test says so.
 public final class ManualExecutor: DiskExecutor {
     private let jobs = Mutex<[@Sendable () -> Void]>([])
-    private let notes = Atomic(0)
 
     /// An executor without jobs.
     public init() {}
 
     /// Queues a job.
     public func run(_ job: @escaping @Sendable () -> Void) { jobs.withLock { $0.append(job) } }
-
-    /// Counts the call.
-    public func noteProgress() { notes.wrappingAdd(1, ordering: .relaxed) }
-
-    /// How often jobs have noted progress.
-    public var progressCount: Int { notes.load(ordering: .relaxed) }
 
     /// How many jobs wait.
     public var count: Int { jobs.withLock { $0.count } }

@@ -73,4 +73,11 @@ final class KernelCalls: Sendable {
             if result >= 0 || errno != EINTR { return result }
         }
     }
+
+    /// Like ``finish(_:)``, for a call that changes the disk: success counts as progress.
+    static func change(_ call: () -> Int32) -> Int32 {
+        let result = finish(call)
+        if result >= 0 { ChangeCount.note() }
+        return result
+    }
 }

@@ -111,6 +111,7 @@ final class RealFile: OpenFile {
                 if count == 0 { return .failure(DiskError(.write, path, EIO)) }
                 done += count
                 Self.skip(count, vectors, &first)
+                ChangeCount.note()
             }
             return .success(UInt64(total))
         }
@@ -192,15 +193,16 @@ final class RealFile: OpenFile {
             code = calls.fallocate(descriptor, off_t(start), off_t(end - start))
         } while code == EINTR
         guard code == 0 else { throw DiskError(.allocate, path, code) }
+        ChangeCount.note()
     }
 
     func sync() throws(DiskError) {
-        let result = KernelCalls.finish { calls.fdatasync(descriptor) }
+        let result = KernelCalls.change { calls.fdatasync(descriptor) }
         guard result == 0 else { throw DiskError(.sync, path, errno) }
     }
 
     func truncate(to size: UInt64) throws(DiskError) {
-        let result = KernelCalls.finish { calls.ftruncate(descriptor, off_t(size)) }
+        let result = KernelCalls.change { calls.ftruncate(descriptor, off_t(size)) }
         guard result == 0 else { throw DiskError(.truncate, path, errno) }
     }
 }

@@ -91,7 +91,7 @@ public struct RealFiles: FileStore {
 
     /// Creates a directory for this user and group only.
     public func makeDirectory(_ path: String) throws(DiskError) {
-        guard KernelCalls.finish({ mkdir(path, 0o750) }) != 0 else { return }
+        guard KernelCalls.change({ mkdir(path, 0o750) }) != 0 else { return }
         var code = errno
         guard code == EEXIST, try kind(of: path) == .directory else {
             // A link that leads nowhere counts as an existing file: the error of its target says
@@ -103,21 +103,21 @@ public struct RealFiles: FileStore {
 
     /// Gives a file or directory another name.
     public func rename(_ path: String, to target: String) throws(DiskError) {
-        guard KernelCalls.finish({ calls.rename(path, target) }) == 0 else {
+        guard KernelCalls.change({ calls.rename(path, target) }) == 0 else {
             throw DiskError(.rename, path, errno)
         }
     }
 
     /// Removes a file.
     public func remove(_ path: String) throws(DiskError) {
-        guard KernelCalls.finish({ calls.unlink(path) }) == 0 || errno == ENOENT else {
+        guard KernelCalls.change({ calls.unlink(path) }) == 0 || errno == ENOENT else {
             throw DiskError(.remove, path, errno)
         }
     }
 
     /// Removes an empty directory.
     public func removeDirectory(_ path: String) throws(DiskError) {
-        guard KernelCalls.finish({ rmdir(path) }) == 0 || errno == ENOENT else {
+        guard KernelCalls.change({ rmdir(path) }) == 0 || errno == ENOENT else {
             throw DiskError(.remove, path, errno)
         }
     }
@@ -131,7 +131,7 @@ public struct RealFiles: FileStore {
             throw DiskError(code == ENOMEM ? .open : .syncDirectory, path, code)
         }
         defer { close(descriptor) }
-        let result = KernelCalls.finish { calls.fsync(descriptor) }
+        let result = KernelCalls.change { calls.fsync(descriptor) }
         guard result == 0 else { throw DiskError(.syncDirectory, path, errno) }
     }
 

@@ -38,6 +38,8 @@ public enum SideBySide {
 private final class SideCall: Sendable {
     private let number: Int
     private let body: @Sendable (Int) throws(DiskError) -> Void
+    /// That of the caller, whose job gets on with each of the calls.
+    private let changes: ChangeCount? = ChangeCount.current
     private let failed = Mutex<DiskError?>(nil)
 
     init(number: Int, body: @escaping @Sendable (Int) throws(DiskError) -> Void) {
@@ -50,9 +52,15 @@ private final class SideCall: Sendable {
     func run() {
         do throws(DiskError) { try body(number) } catch { failed.withLock { $0 = error } }
     }
+
+    func runOnNewThread() {
+        guard let changes else { return run() }
+        changes.counting { self.run() }
+    }
 }
 
 private func sideCallMain(_ argument: UnsafeMutableRawPointer?) -> UnsafeMutableRawPointer? {
-    if let argument { Unmanaged<SideCall>.fromOpaque(argument).takeRetainedValue().run() }
+    guard let argument else { return nil }
+    Unmanaged<SideCall>.fromOpaque(argument).takeRetainedValue().runOnNewThread()
     return nil
 }

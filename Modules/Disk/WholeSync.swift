@@ -55,7 +55,7 @@ final class RealFileSystem: OpenFileSystem {
     deinit { close(descriptor) }
 
     func sync() throws(DiskError) {
-        let result = KernelCalls.finish { calls.syncfs(descriptor) }
+        let result = KernelCalls.change { calls.syncfs(descriptor) }
         guard result == 0 else { throw DiskError(.syncFileSystem, path, errno) }
     }
 }

@@ -226,13 +226,9 @@ extension LogWriter {
     private func singleSyncs(
         of dirty: (files: [any OpenFile], directories: [String])
     ) -> [BackgroundStep] {
-        // One job may make many of them, and the watchdog must see that it gets on.
-        let (files, thread) = (files, background)
+        let files = files
         let ofFiles = dirty.files.map { file in
-            BackgroundStep { () throws(DiskError) in
-                try file.sync()
-                thread.noteProgress()
-            }
+            BackgroundStep { () throws(DiskError) in try file.sync() }
         }
         let ofDirectories = dirty.directories.map { directory in
             BackgroundStep { () throws(DiskError) in
@@ -240,7 +236,6 @@ extension LogWriter {
                     // A group that was deleted meanwhile has none.
                     if !error.isMissing { throw error }
                 }
-                thread.noteProgress()
             }
         }
         // Their order does not matter: nothing relies on any of them before the checkpoint does.

@@ -42,13 +42,6 @@ import Testing
         try expectAllEntries(harness.files)
     }
 
-    @Test func `each sync of a checkpoint counts as progress`() throws {
-        let harness = try dirtyGroups()
-        let before = harness.reader.progressCount
-        try harness.close()
-        #expect(harness.reader.progressCount >= before + 40)
-    }
-
     @Test(arguments: [0, 1, 7, 8, 39], [true, false])
     func `there is no checkpoint if one of these syncs fails`(skip: Int, isLate: Bool) throws {
         let harness = try dirtyGroups(singleSyncsTime: isLate ? .zero : .seconds(3_600))
