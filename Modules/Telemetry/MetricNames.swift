@@ -302,13 +302,13 @@ extension MetricName {
     public static let producersRemembered = MetricName(
         "martlet_producers_remembered",
         .gauge,
-        "Idempotent producers that count towards the broker's limit, once for each partition."
+        "Idempotent producers, once for each partition in which they have no transaction open."
     )
     /// Producers that were forgotten for lack of memory.
     public static let producersForgotten = MetricName(
         "martlet_producers_forgotten_total",
         .counter,
-        "Idempotent producers that a partition forgot because the broker remembered too many."
+        "Idempotent producers that a partition forgot because it or the broker had too many."
     )
     /// Bytes sent in fetch answers.
     public static let fetchedBytes = MetricName(

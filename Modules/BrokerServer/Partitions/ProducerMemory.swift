@@ -84,7 +84,12 @@ final class ProducerMemory {
     /// Tells the other shards how many there are here; returns how many the broker has.
     private func count() -> Int {
         var own = 0
-        for partition in shard.table.all { own += partition.producerLoad }
+        for partition in shard.table.all {
+            own += partition.producerLoad
+            guard partition.producers.forgottenCount > 0 else { continue }
+            shard.metrics.producersForgotten.add(partition.producers.forgottenCount)
+            partition.producers.forgottenCount = 0
+        }
         let change = own - counted
         counted = own
         gauge.set(own)
@@ -100,7 +105,7 @@ final class ProducerMemory {
             level = max(level - level / 16, Self.sparedCount)
             for partition in partitions where partition.producerLoad > level {
                 let before = partition.producerLoad
-                shard.metrics.producersForgotten.add(partition.forgetSomeProducers())
+                partition.producers.forgetOldest(oneIn: 4)
                 left -= before - partition.producerLoad
                 if left <= 0 { return }
             }
@@ -111,13 +116,6 @@ final class ProducerMemory {
 extension Partition {
     /// What it remembers of producers, in producers; those with an open transaction have to stay.
     fileprivate var producerLoad: Int { producers.count - producers.transactions.open.count }
-
-    /// Lowers `producerLoad`; returns how many producers with committed batches are forgotten.
-    fileprivate func forgetSomeProducers() -> Int {
-        let before = producers.count
-        producers.forgetOldest(oneIn: 4)
-        return before - producers.count
-    }
 }
 
 extension BrokerLogLines {

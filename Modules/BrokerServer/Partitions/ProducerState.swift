@@ -144,6 +144,8 @@ public struct ProducerState: Sendable {
     var expiry = ProducerExpiry()
     /// How many batches at the overlay's end are proposed and not appended.
     private var proposals = 0
+    /// How many producers were forgotten for lack of room, and are not in the metric yet.
+    var forgottenCount = 0
 
     /// Makes an empty state that remembers at most `producersMax` producers.
     ///
@@ -439,7 +441,9 @@ extension ProducerState {
         let isOnce = once.count >= others.count
         let indexes = (isOnce ? once : others).sorted()
         guard !indexes.isEmpty else { return }
+        let before = committed.count
         forget(through: indexes[indexes.count / parts]) { $0.hasWrittenOnce != isOnce }
+        forgottenCount += before - committed.count
     }
 
     /// Forgets the producers that were silent for a whole period of `expiry`, and begins the next.

@@ -72,6 +72,18 @@ import Testing
         #expect(shard.metrics.producersForgotten.value == UInt64(16_899 - sum))
     }
 
+    @Test func `producers that a full partition forgets are counted once`() throws {
+        let manual = try makeBroker(limit: 4_000)
+        defer { manual.close() }
+        let partition = try makePartition("t", at: manual)
+        partition.producers = ProducerState(producersMax: 100)
+        commit(1...300, in: &partition.producers)
+        let shard = manual.broker.shard
+        shard.tick(10, isLed: false)
+        shard.tick(20, isLed: false)
+        #expect(shard.metrics.producersForgotten.value == UInt64(300 - partition.producers.count))
+    }
+
     @Test func `some hundred producers in each of many partitions all stay`() throws {
         let manual = try makeBroker(limit: 1_000)
         defer { manual.close() }
