@@ -205,7 +205,9 @@ enum Trouble: Equatable, Sendable {
                 + "martlet group delete NAME"
         case .shareRecords:
             "Groups get fewer at a time meanwhile. Delete those that nobody needs (martlet group "
-                + "list --kind share), or raise client_memory_bytes: see MEMORY in brokerd(8)."
+                + "list --kind share), or raise client_memory_bytes: see MEMORY in brokerd(8). "
+                + "Groups that fetch without joining are not listed: their unfinished messages "
+                + "go when the topic's old records are deleted."
         case .delayedMessages:
             "martlet delayed list TOPIC shows them. Cancel some, or raise delayed_messages_max. "
                 + "This is said for up to a minute after there is room again."

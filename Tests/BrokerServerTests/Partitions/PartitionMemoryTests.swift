@@ -115,6 +115,7 @@ import Testing
         #expect(room(of: ShareDeliveries(at: 0)) == 40)
         let trouble = Trouble.shareRecords(topic: "t", partition: 0)
         #expect(shard.shared.limits.troubles.current().contains(trouble))
+        #expect(trouble.advice.contains("without joining are not listed"))
         var waiting = ShareDeliveries(at: 0)
         waiting.apply([ShareRun(first: 0, last: 999)])
         #expect(room(of: waiting) == 40, "retries go on")
