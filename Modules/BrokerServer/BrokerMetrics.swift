@@ -14,6 +14,7 @@ public final class BrokerMetrics: Sendable {
     let produceDuplicates: CounterMetric
     let producersRemembered: GaugeMetric
     let producersForgotten: CounterMetric
+    let abortsRemembered: GaugeMetric
     let fetchedBytes: CounterMetric
     let fetchesWaiting: GaugeMetric
     private let compactions: CounterMetric
@@ -70,6 +71,7 @@ public final class BrokerMetrics: Sendable {
         produceDuplicates = registry.counter(.produceDuplicates)
         producersRemembered = registry.gauge(.producersRemembered)
         producersForgotten = registry.counter(.producersForgotten)
+        abortsRemembered = registry.gauge(.abortsRemembered)
         fetchedBytes = registry.counter(.fetchedBytes)
         fetchesWaiting = registry.gauge(.fetchesWaiting)
         compactions = registry.counter(.compactions, ["result": "ok"])

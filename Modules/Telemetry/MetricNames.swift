@@ -310,6 +310,12 @@ extension MetricName {
         .counter,
         "Idempotent producers that a partition forgot because it or the broker had too many."
     )
+    /// Aborted transactions that partitions remember.
+    public static let abortsRemembered = MetricName(
+        "martlet_aborted_transactions_remembered",
+        .gauge,
+        "Aborted transactions that this broker remembers, once for each partition."
+    )
     /// Bytes sent in fetch answers.
     public static let fetchedBytes = MetricName(
         "martlet_fetched_bytes_total",
@@ -434,7 +440,7 @@ extension MetricName {
         shardBacklog,
         clientMemory, tlsHandshakeFailures, certificateExpiry, accessDenied,
         producedBytes, producedRecords, fetchedBytes, fetchesWaiting, produceDuplicates, partitions,
-        producersRemembered, producersForgotten,
+        producersRemembered, producersForgotten, abortsRemembered,
         logBytes, partitionEndOffset, groupCommittedOffset, partitionTransactionHanging,
         partitionsUnderReplicated, partitionsWithoutLeader, partitionsReassigning, consumerGroups,
         troubles, groupRebalances, shareRecords,

@@ -1,5 +1,6 @@
 import DequeModule
 import Synchronization
+import Telemetry
 
 /// Limits the sum of what all partitions of a broker hold and cannot forget.
 ///
@@ -27,8 +28,12 @@ final class PartitionMemory {
     private var counted = Load()
     /// What the whole broker had at the last look.
     private var all = Load()
+    private var abortsGauge: GaugePart
 
-    init(_ shard: Shard) { self.shard = shard }
+    init(_ shard: Shard) {
+        self.shard = shard
+        self.abortsGauge = GaugePart(shard.metrics.abortsRemembered)
+    }
 
     /// An open transaction takes about 512 bytes in each partition, with its producer.
     private var openMax: Int { shard.options.partitionStateBytesMax / 512 }
@@ -53,6 +58,7 @@ final class PartitionMemory {
         var change = own
         change.add(-1, counted)
         counted = own
+        abortsGauge.set(own.abortedTransactions)
         all = shard.shared.limits.partitionLoad.withLock { sum in
             sum.add(1, change)
             return sum

@@ -3,6 +3,7 @@ import Metadata
 import Model
 import NIOCore
 import NIOEmbedded
+import Telemetry
 import Testing
 
 @testable import BrokerServer
@@ -59,6 +60,7 @@ import Testing
         shard.tick(10, isLed: false)
         let trouble = Trouble.transactions(topic: "full", partition: 0)
         #expect(shard.shared.limits.troubles.current().contains(trouble))
+        #expect(shard.metrics.abortsRemembered.value == 110)
         #expect(!refuses(full, producer: 1))
         setAborted(155, in: full)
         shard.partitionMemory.look()
