@@ -23,6 +23,17 @@ import Testing
         #expect(Set(names().map(\.constant)).subtracting(listed) == [])
     }
 
+    @Test func `the first word of every metric chooses a row of the dashboard`() throws {
+        let source = repository.lines("Tools/martlet-metrics/DashboardJSON.swift")
+            .joined(separator: " ")
+        let table = try #require(source.firstMatch(of: /let beginnings: (.*?)init\(of/))
+        let words = table.output.1.matches(of: /"(\w+)"/).map(\.output.1)
+        for (_, text) in names() {
+            let hasRow = words.contains { text.trimmingPrefix("martlet_").hasPrefix($0) }
+            #expect(hasRow, "add the first word of \(text) to `beginnings` in DashboardJSON.swift")
+        }
+    }
+
     @Test func `every metric in the list is counted somewhere`() {
         let all = names()
         #expect(all.count > 40)

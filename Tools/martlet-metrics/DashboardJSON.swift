@@ -148,7 +148,7 @@ private enum Subject: String, CaseIterable {
 
     private static let beginnings: [(Subject, [String])] = [
         (.raft, ["raft"]),
-        (.queues, ["share", "delay", "half", "transactions", "partition_transaction"]),
+        (.queues, ["share", "delay", "half", "transactions", "aborted", "partition_transaction"]),
         (.security, ["tls", "certificate", "access", "audit", "logins"]),
         (.storage, ["wal", "disk", "tail", "cold", "segment", "reused", "scrub", "compact"]),
         (
@@ -165,9 +165,10 @@ private enum Subject: String, CaseIterable {
                 "inter_broker", "peer", "troubles",
             ]
         ),
+        (.process, ["process", "build", "clock", "http", "log_entries", "metric", "shards"]),
     ]
 
-    /// By the first word of its name; what is new and fits nowhere is a process's matter.
+    /// By the first word of its name; `MetricTests` checks that each metric has such a word.
     init(of name: MetricName) {
         let text = name.text.replacing("martlet_", with: "", maxReplacements: 1)
         self =
