@@ -46,12 +46,16 @@ extension ClusterClient {
     /// are those of `changes(since:after:)`. A user who may not describe the cluster cannot ask for
     /// them, and has to believe the broker.
     ///
-    /// - Parameter patiently: whether to go on waiting while no broker hears a leader.
+    /// - Parameters:
+    ///   - patiently: whether to go on waiting while no broker hears a leader.
+    ///   - limit: the deadline; nil for that of the client's options.
     /// - Returns: false if there is no such broker until the deadline.
     public func waitForCurrentMetadata(
-        patiently: Bool = true
+        patiently: Bool = true,
+        until limit: ContinuousClock.Instant? = nil
     ) async throws(KafkaClientError) -> Bool {
-        let end = NIODeadline.now() + options.deadline
+        let usual = ContinuousClock.now + Duration.nanoseconds(options.deadline.nanoseconds)
+        let end = limit ?? usual
         // It is asked for only once: in a busy cluster the leader may always be ahead.
         var needed: Int64?
         while true {
@@ -62,7 +66,7 @@ extension ClusterClient {
                 if needed == nil { needed = await lastChange(through: address) }
                 if let needed, await hasMetadata(ofVersion: needed, at: address) { return true }
             }
-            guard NIODeadline.now() < end else { return false }
+            guard ContinuousClock.now < end else { return false }
             do { try await Task.sleep(for: .milliseconds(250)) } catch { throw .closed }
         }
     }

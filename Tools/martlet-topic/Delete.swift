@@ -15,7 +15,9 @@ struct Delete: ToolCommand {
             One that is slow or away may serve the topic until it hears a controller: see \
             martlet-clients(7). Where auto_create_topics is true, a producer that still runs \
             creates the topic anew, without records. While the quota controller_mutation_rate is \
-            used up, each topic waits as long as --timeout says.
+            used up, each topic waits as long as --timeout says. If --timeout is given, it also \
+            waits so long for the controllers. A topic that is created anew during such a wait \
+            is not deleted.
             """
     )
 
@@ -56,14 +58,13 @@ struct Delete: ToolCommand {
             // The controllers may come back in time, and know a topic that this broker lacks.
             let shown = isCurrent ? topics : named
             if !yes { try await ask(about: shown, client) }
-            let present = Set(topics.map(\.name))
             // What was not shown is never sent: a broker may lack a topic that exists.
             let agreed = Set(yes ? names : shown.map(\.name))
             var failures = names.filter { !agreed.contains($0) }.compactMap(tell(ofAbsent:))
             var wait = QuotaWait(of: client, tool: "martlet topic")
             var left = names.filter(agreed.contains)
             while !left.isEmpty {
-                let all = try await client.delete(topics: left, force: force, present: present)
+                let all = try await send(left, seen: topics, client)
                 failures += tell(all.filter { !QuotaWait.isNeeded(after: $0.error) })
                 let waiting = all.filter { QuotaWait.isNeeded(after: $0.error) }
                 if waiting.count < all.count { wait.restart() }
@@ -76,6 +77,36 @@ struct Delete: ToolCommand {
             }
             try end(failures, "delete")
         }
+    }
+
+    /// Asks for the deletion, and again after `--timeout` has let it wait for the controllers.
+    ///
+    /// The client's own repetition is not used: it would hit a new topic of the same name.
+    private func send(
+        _ left: [String],
+        seen: [TopicDescription],
+        _ client: ClusterClient
+    ) async throws -> [TopicOutcome] {
+        let present = Set(seen.map(\.name))
+        let limit = ContinuousClock.now + Duration.seconds(cluster.givenTimeout ?? 0)
+        var outcomes = try await client.delete(topics: left, force: force, present: present)
+        var isTold = false
+        while outcomes.allSatisfy({ $0.isRefused(with: .requestTimedOut) }),
+            ContinuousClock.now < limit
+        {
+            if !isTold { Terminal.say("martlet topic: waiting for the controllers (--timeout)") }
+            isTold = true
+            try await Task.sleep(for: .milliseconds(250))
+            guard try await client.waitForCurrentMetadata(until: limit) else { break }
+            try await refuseReplaced(among: left, seen: seen, client)
+            outcomes = try await client.delete(topics: left, force: force, present: present)
+            for place in outcomes.indices where present.contains(outcomes[place].name) {
+                // A try that has timed out may have been carried out all the same.
+                guard outcomes[place].isRefused(with: .unknownTopicOrPartition) else { continue }
+                outcomes[place].error = nil
+            }
+        }
+        return outcomes
     }
 
     /// Prints what is gone, and returns the failures.
@@ -99,7 +130,7 @@ struct Delete: ToolCommand {
         return nil
     }
 
-    /// Spares a topic that somebody has created anew during the wait for a quota.
+    /// Spares a topic that somebody has created anew during a wait.
     private func refuseReplaced(
         among left: [String],
         seen: [TopicDescription],
@@ -135,5 +166,12 @@ struct Delete: ToolCommand {
             throw ToolFailure(.refused, "nothing was deleted")
         }
         try await client.refuseNewTopics(among: names, shown: topics)
+    }
+}
+
+extension TopicOutcome {
+    fileprivate func isRefused(with code: KafkaError) -> Bool {
+        guard case .refused(let found, _)? = error else { return false }
+        return found == code
     }
 }

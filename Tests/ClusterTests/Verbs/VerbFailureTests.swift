@@ -19,6 +19,17 @@ extension TestCluster {
         return try await runCommand("sh", ["-c", line], input: input, in: directory)
     }
 
+    /// Starts a verb that runs beside the test; all that it writes goes to the file `log`.
+    func begin(_ verb: String, _ words: [String], log: String) throws -> ChildProcess {
+        try ChildProcess(
+            Places.product("martlet-\(verb)"),
+            words + ["--bootstrap", bootstrap],
+            environment: commandEnvironment(),
+            output: log,
+            errors: log
+        )
+    }
+
     /// How advised commands name this cluster.
     var choice: String { "--bootstrap '\(bootstrap)'" }
 

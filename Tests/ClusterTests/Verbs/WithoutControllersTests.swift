@@ -29,5 +29,34 @@ extension ClusterTests {
                 #expect(user.errors.contains("knows its last change"), "\(user.report)")
             }
         }
+
+        @Test func `a deletion waits as --timeout says, and spares a new topic`() async throws {
+            var shape = ClusterShape()
+            shape.brokers = 1
+            try await TestCluster.run("delete-waits", shape) { cluster in
+                try await cluster.succeed("topic", "create a b --partitions 1")
+                cluster.controllers[0].send(SIGKILL)
+                let (logA, logB) = ("\(cluster.directory)/a.log", "\(cluster.directory)/b.log")
+                let words = ["--yes", "--timeout", "300"]
+                let first = try cluster.begin("topic", ["delete", "a"] + words, log: logA)
+                let second = try cluster.begin("topic", ["delete", "b"] + words, log: logB)
+                for log in [logA, logB] {
+                    try await eventually("the verb waits", within: .seconds(60)) {
+                        readFile(log).contains("waiting for the controllers")
+                    }
+                }
+                second.send(SIGSTOP)
+                try await cluster.startAll()
+                let deleted = try await first.waitForExit(within: .seconds(60))
+                #expect(deleted == .status(0), "\(readFile(logA))")
+                try await cluster.succeed("topic", "delete b --yes --if-exists")
+                try await cluster.succeed("topic", "create b --partitions 1")
+                second.send(SIGCONT)
+                let spared = try await second.waitForExit(within: .seconds(60))
+                #expect(spared == .status(1))
+                #expect(readFile(logB).contains("created anew"), "\(readFile(logB))")
+                #expect(try await cluster.succeed("topic", "list") == "b\n")
+            }
+        }
     }
 }
