@@ -62,7 +62,7 @@ public enum KafkaClientError: Error, Equatable, Sendable, CustomStringConvertibl
     }
 
     /// Whether another try may succeed, perhaps at another broker.
-    var isRetriable: Bool {
+    public var isRetriable: Bool {
         switch self {
         case .unreachable, .disconnected, .noCluster, .timedOut: true
         case .refused(let error, _): error.isRetriable

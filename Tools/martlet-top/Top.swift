@@ -17,6 +17,9 @@ struct Top: ToolCommand {
             another column; t lets the charts show the last minutes, an hour or a day; q ends. \
             Where the output is no terminal, one picture is printed, as with --once. NO_COLOR \
             switches colours off.
+
+            So that the picture does not stand still, a broker has 3 seconds for each answer. \
+            It ends if the first picture fails; if --timeout is given, it tries so long for that.
             """
     )
 
@@ -63,7 +66,7 @@ struct Top: ToolCommand {
             (state.opened, state.span) = (topic ?? group, span)
             state.size = isLive ? RawTerminal.size : (RawTerminal.size.columns, nil)
             // What fails at the start is told as by every verb.
-            let data = try await TopData.read(viewer, for: state.question)
+            let data = try await firstData(viewer, for: state.question, client)
             if let error = data.error, !isLive || state.opened != nil { throw error }
             state.take(.success(data))
             if isLive { return await live(viewer, state) }
@@ -71,6 +74,34 @@ struct Top: ToolCommand {
             let lines = TopScreen(state, look: .ofOutput).lines
             let text = lines.joined(separator: "\n") + "\n"
             _ = try Terminal.deliver(Array(text.utf8), to: 1)
+        }
+    }
+
+    /// Asks for the first picture, until `--timeout` is over if that is given.
+    private func firstData(
+        _ viewer: ClusterViewer,
+        for question: TopQuestion,
+        _ client: ClusterClient
+    ) async throws -> TopData {
+        let end = ContinuousClock.now + Duration.seconds(cluster.givenTimeout ?? 0)
+        var isTold = false
+        while true {
+            let result = await TopData.result(viewer, for: question)
+            let failure: KafkaClientError?
+            switch result {
+            case .success(let data): failure = data.error
+            case .failure(let error): failure = error
+            }
+            guard let failure, failure.isRetriable, ContinuousClock.now < end else {
+                return try result.get()
+            }
+            // While nobody takes a connection, `withClient` says so.
+            let silence = await client.silence
+            if !isTold, silence == nil {
+                Terminal.say("martlet top: \(failure); trying again (--timeout)")
+                isTold = true
+            }
+            try await Task.sleep(for: .milliseconds(250))
         }
     }
 

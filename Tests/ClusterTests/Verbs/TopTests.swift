@@ -59,6 +59,23 @@ extension ClusterTests {
             }
         }
 
+        @Test func `the first picture is waited for as long as --timeout says`() async throws {
+            var shape = ClusterShape()
+            shape.brokers = 1
+            try await TestCluster.run("top-waits", shape) { cluster in
+                let log = "\(cluster.directory)/top.log"
+                cluster.broker(1).send(SIGSTOP)
+                defer { cluster.broker(1).send(SIGCONT) }
+                let top = try cluster.begin("top", ["--once", "--timeout", "300"], log: log)
+                try await eventually("the first try has failed", within: .seconds(60)) {
+                    readFile(log).contains("trying again")
+                }
+                cluster.broker(1).send(SIGCONT)
+                let ending = try await top.waitForExit(within: .seconds(60))
+                #expect(ending == .status(0), "\(readFile(log))")
+            }
+        }
+
         @Test func `it shows traffic and lag, and why a broker went`() async throws {
             try await TestCluster.run("top") { cluster in
                 try await cluster.create("orders", partitions: 3)
