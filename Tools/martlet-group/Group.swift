@@ -87,6 +87,9 @@ struct Delete: ToolCommand {
 
             A share group is deleted in each partition by itself. If one has no leader, the \
             command fails, but the others have forgotten the group: run it again later.
+
+            A client can fetch for a share group without joining it. Such a group is in no list, \
+            but with --topic it is deleted in that topic.
             """
     )
 
@@ -164,7 +167,7 @@ struct Delete: ToolCommand {
         _ client: ClusterClient
     ) async throws(KafkaClientError) -> [(name: String, error: KafkaClientError)] {
         let group = try await client.describe(group: name)
-        guard !group.isAbsent else { throw .refused(.groupIDNotFound, message: nil) }
+        if group.isAbsent { return try await deleteUnlistedOffsets(of: name, client) }
         if group.kind == .share { return try await deleteShareOffsets(of: name, client) }
         try await client.requireVisible(topics: topic.map(\.topic))
         let committed = try await client.offsets(ofGroup: name).keys.filter { partition in
@@ -186,6 +189,25 @@ struct Delete: ToolCommand {
             Terminal.say("martlet group: the offsets of topic '\(topic)' stay")
         }
         return refused.first.map { [(name, $0.value)] } ?? []
+    }
+
+    /// Deletes what the partitions know of a share group that its coordinator does not know.
+    private func deleteUnlistedOffsets(
+        of name: String,
+        _ client: ClusterClient
+    ) async throws(KafkaClientError) -> [(name: String, error: KafkaClientError)] {
+        let absent = KafkaClientError.refused(.groupIDNotFound, message: nil)
+        guard topic.allSatisfy({ $0.partition == nil }) else { throw absent }
+        do throws(KafkaClientError) {
+            return try await deleteShareOffsets(of: name, client)
+        } catch {
+            switch error {
+            // There can be no share group of this name, or none in this cluster.
+            case .unsupported, .refused(.unsupportedVersion, _), .refused(.invalidGroupID, _):
+                throw absent
+            default: throw error
+            }
+        }
     }
 
     private func deleteShareOffsets(

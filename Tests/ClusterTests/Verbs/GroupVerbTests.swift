@@ -132,6 +132,26 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a share group that only a partition knows is deleted there`() async throws {
+            var shape = ClusterShape()
+            shape.brokers = 1
+            try await TestCluster.run("share-unlisted", shape) { cluster in
+                try await cluster.succeed("topic", "create jobs --partitions 1")
+                let reset = "reset q jobs --to 0 --share --yes"
+                try await eventually("the cluster takes share groups") {
+                    try await cluster.attempt("group", reset).isSuccess
+                }
+                // What is left is what a fetch leaves whose client has not joined.
+                try await cluster.succeed("topic", "delete __consumer_offsets --force --yes")
+                let said = try await cluster.succeed("group", "delete q --topic jobs")
+                #expect(said == "deleted the offsets of group 'q' in topic 'jobs'\n")
+                for words in ["q --topic jobs", "q --topic jobs/0", "\u{E9} --topic jobs"] {
+                    let again = try await cluster.succeed("group", "delete \(words) --if-exists")
+                    #expect(again.hasSuffix("' does not exist\n"), "\(again)")
+                }
+            }
+        }
+
         /// Where a member has committed nothing, nobody knows how far it lags behind.
         private static func showUnknownLag(
             _ cluster: TestCluster,
