@@ -22,17 +22,23 @@ public enum PlainNumber {
         return overflow ? written : String(milliseconds)
     }
 
-    /// Why a retention without a unit cannot be meant as milliseconds; nil if it can.
+    /// Why a retention without a unit is hardly meant as it is written; nil if it may be.
     ///
     /// Numbers below 1,000 count days or hours, except those with which scripts empty a topic.
     /// Whole days in seconds, such as 604800, would keep the records for minutes, and whole
-    /// hours, such as 3600, for seconds.
+    /// hours, such as 3600, for seconds. And 0, also of bytes, means "no limit" in other systems.
     public static func doubt(about written: String, for setting: String) -> String? {
         // The cluster takes a number with blanks around it.
         let written = written.filter { !$0.isWhitespace }
-        guard setting == "retention.ms" || setting == "log.retention.ms",
-            let count = Int64(written), count > 1
-        else { return nil }
+        let isTime = setting == "retention.ms" || setting == "log.retention.ms"
+        let isSize = setting == "retention.bytes" || setting == "log.retention.bytes"
+        guard isTime || isSize, let count = Int64(written) else { return nil }
+        if count == 0 {
+            let zero = isTime ? "0ms" : "0KiB"
+            return "\(setting)=\(written) deletes all records. "
+                + "Write -1 for no limit, or \(zero) if that is meant"
+        }
+        guard isTime, count > 1 else { return nil }
         let purges: [Int64] = [10, 100, 500]
         let isSmall = count < 1_000 && !purges.contains(count)
         let isSeconds = count.isMultiple(of: 86_400) && !count.isMultiple(of: 60_000)

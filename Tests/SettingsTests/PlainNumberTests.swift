@@ -29,8 +29,23 @@ import Testing
             #expect(PlainNumber.doubt(about: written, for: "segment.ms") == nil)
         }
         #expect(PlainNumber.doubt(about: "3600000", for: "retention.ms") == nil)
-        for written in ["-1", "0", "1", "100", "1000", "7ms", "7d", "86400000", "604800000"] {
+        for written in ["-1", "0ms", "1", "100", "1000", "7ms", "7d", "86400000", "604800000"] {
             #expect(PlainNumber.doubt(about: written, for: "retention.ms") == nil)
         }
+    }
+
+    @Test(arguments: [
+        ("retention.ms", "0ms"), ("log.retention.ms", "0ms"), ("retention.bytes", "0KiB"),
+        ("log.retention.bytes", "0KiB"),
+    ])
+    func `a retention of nothing needs its unit`(setting: String, meant: String) {
+        #expect(PlainNumber.doubt(about: "0", for: setting)?.contains(meant) == true)
+        #expect(PlainNumber.doubt(about: meant, for: setting) == nil)
+        #expect(PlainNumber.text(meant, for: setting) == "0")
+    }
+
+    @Test func `other zeros and small sizes need no unit`() {
+        #expect(PlainNumber.doubt(about: "0", for: "delete.retention.ms") == nil)
+        #expect(PlainNumber.doubt(about: "7", for: "retention.bytes") == nil)
     }
 }
