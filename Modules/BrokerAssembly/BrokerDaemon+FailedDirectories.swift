@@ -30,7 +30,7 @@ extension BrokerDaemon {
 
     /// Checks a disk on a thread of its own, because a dead disk may block it for ever.
     private static func works(_ directory: KnownDirectory) async -> Bool {
-        let executor = ThreadExecutor(name: "failed disk")
+        guard let executor = ThreadExecutor.tryToStart(name: "failed disk") else { return false }
         let (answers, end) = AsyncStream<Bool>.makeStream()
         executor.run {
             end.yield(FurtherDirectories.works(directory, RealFiles()))

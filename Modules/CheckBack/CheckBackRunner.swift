@@ -30,29 +30,42 @@ public final class CheckBackRunner: Sendable {
     }
 
     private let settings: CheckBackSettings
+    private let startThread: @Sendable () -> ThreadExecutor?
     /// Started when they are needed.
     private let workers = Mutex<[Worker]>([])
     private static let workersMax = 4
 
     /// Makes a runner; nothing is started before the first question.
-    public init(_ settings: CheckBackSettings) { self.settings = settings }
+    public convenience init(_ settings: CheckBackSettings) {
+        self.init(settings) { ThreadExecutor.tryToStart(name: "check-back") }
+    }
+
+    init(_ settings: CheckBackSettings, startThread: @escaping @Sendable () -> ThreadExecutor?) {
+        self.settings = settings
+        self.startThread = startThread
+    }
 
     /// Asks once; the caller has to limit how many questions wait.
     ///
     /// - Parameters:
     ///   - values: parameters of the URL; for a program, variables `MARTLET_NAME` in capitals.
-    ///   - completion: called on one of the threads, with the first word of the answer.
+    ///   - completion: called on one of the threads, with the first word of the answer; at once
+    ///     if there is no thread.
     public func ask(
         _ values: Values,
         completion: @escaping @Sendable (Result<String, CheckBackError>) -> Void
     ) {
-        let (place, thread) = workers.withLock { workers in
-            if workers.count < Self.workersMax, workers.allSatisfy({ $0.questions > 0 }) {
-                workers.append(Worker(thread: ThreadExecutor(name: "check-back")))
-            }
-            let place = workers.indices.min { workers[$0].questions < workers[$1].questions } ?? 0
+        let chosen = workers.withLock { workers -> (Int, ThreadExecutor)? in
+            let wantsMore =
+                workers.count < Self.workersMax && workers.allSatisfy { $0.questions > 0 }
+            if wantsMore, let thread = startThread() { workers.append(Worker(thread: thread)) }
+            let place = workers.indices.min { workers[$0].questions < workers[$1].questions }
+            guard let place else { return nil }
             workers[place].questions += 1
             return (place, workers[place].thread)
+        }
+        guard let (place, thread) = chosen else {
+            return completion(.failure(CheckBackError("the system gives no thread: see TasksMax=")))
         }
         thread.run { [self] in
             let result = Result { () throws(CheckBackError) in try answer(values) }

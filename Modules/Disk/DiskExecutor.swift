@@ -32,15 +32,35 @@ public final class ThreadExecutor: DiskExecutor {
     /// Starts the thread.
     ///
     /// - Parameter name: shown by `ps -L` and `top -H`; the kernel keeps the first 15 bytes.
-    public init(name: String) {
+    public convenience init(name: String) {
         let mailbox = Mailbox()
+        guard let thread = Self.startThread(name: name, mailbox) else {
+            // A release build would print no message of a precondition.
+            fatalError("cannot start the thread \(name): see TasksMax=")
+        }
+        self.init(mailbox: mailbox, thread: thread)
+    }
+
+    private init(mailbox: Mailbox, thread: pthread_t) {
         self.mailbox = mailbox
+        self.thread = Mutex(thread)
+    }
+
+    /// Starts the thread while a daemon serves; nil if the system gives none now.
+    ///
+    /// Other processes may have used up a limit that they share with this one.
+    public static func tryToStart(name: String) -> ThreadExecutor? {
+        let mailbox = Mailbox()
+        guard let thread = startThread(name: name, mailbox) else { return nil }
+        return ThreadExecutor(mailbox: mailbox, thread: thread)
+    }
+
+    private static func startThread(name: String, _ mailbox: Mailbox) -> pthread_t? {
         var thread = pthread_t()
         let box = Unmanaged.passRetained(ThreadStart(mailbox: mailbox, name: name))
-        let code = pthread_create(&thread, nil, threadMain, box.toOpaque())
-        // A release build would print no message of a precondition.
-        if code != 0 { fatalError("cannot start the thread \(name), error \(code): see TasksMax=") }
-        self.thread = Mutex(thread)
+        if pthread_create(&thread, nil, threadMain, box.toOpaque()) == 0 { return thread }
+        box.release()
+        return nil
     }
 
     deinit { mailbox.close() }

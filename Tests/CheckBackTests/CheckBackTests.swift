@@ -1,8 +1,9 @@
-import CheckBack
 import Glibc
 import Model
 import Settings
 import Testing
+
+@testable import CheckBack
 
 @Suite(.timeLimit(.minutes(2))) struct CheckBackTests {
     private func ask(_ target: CheckBackSettings.Target, timeout: Duration = .seconds(50)) async
@@ -34,6 +35,15 @@ import Testing
         #expect(
             await ask(shell("[ -e /proc/self/fd/\(copy) ] || echo \"closed$HOME\"")) == "closed"
         )
+    }
+
+    @Test func `a question fails if the system gives no thread`() async {
+        let settings = CheckBackSettings(name: "c", target: shell("true"), timeout: .seconds(50))
+        let runner = CheckBackRunner(settings, startThread: { nil })
+        let result: Result<String, CheckBackError> = await withCheckedContinuation { continuation in
+            runner.ask([]) { continuation.resume(returning: $0) }
+        }
+        #expect(result == .failure(CheckBackError("the system gives no thread: see TasksMax=")))
     }
 
     @Test func `a program may open its output by name`() async {

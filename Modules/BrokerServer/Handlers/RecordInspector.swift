@@ -100,9 +100,7 @@ final class RecordInspector {
 
     private let eventLoop: any EventLoop
     private let executor: any DiskExecutor
-    private let makeDenseExecutor: () -> any DiskExecutor
-    /// Started by the first dense batch.
-    private lazy var denseExecutor = makeDenseExecutor()
+    private let denseExecutor: any DiskExecutor
     private let denseTurns: WorkTurns
     /// While recompressed batches take so many bytes, no others are made.
     ///
@@ -122,13 +120,13 @@ final class RecordInspector {
     init(
         eventLoop: any EventLoop,
         executor: any DiskExecutor,
-        denseExecutor: @autoclosure @escaping () -> any DiskExecutor,
+        denseExecutor: any DiskExecutor,
         madeBytesMax: Int = 32 << 20,
         turnTimeMax: Duration = .milliseconds(50)
     ) {
         self.eventLoop = eventLoop
         self.executor = executor
-        self.makeDenseExecutor = denseExecutor
+        self.denseExecutor = denseExecutor
         self.denseTurns = WorkTurns(eventLoop: eventLoop, underWayMax: 1)
         self.madeBytesMax = madeBytesMax
         self.turnTimeMax = turnTimeMax

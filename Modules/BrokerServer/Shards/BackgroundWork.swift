@@ -1,4 +1,3 @@
-import Disk
 import NIOCore
 
 /// A thread that does for an event loop what would keep it from others for too long.
@@ -6,12 +5,10 @@ import NIOCore
 /// - Thread: the event loop.
 final class BackgroundWork {
     private let eventLoop: any EventLoop
-    private let name: String
-    /// Started by the first work.
-    private lazy var thread = ThreadExecutor(name: name)
+    private let thread: HelperThread
 
     init(name: String = "long requests", eventLoop: any EventLoop) {
-        self.name = name
+        self.thread = HelperThread(name: name)
         self.eventLoop = eventLoop
     }
 

@@ -48,8 +48,8 @@ final class Shard {
     /// Looks into the records that clients produce.
     lazy var inspector = RecordInspector(
         eventLoop: eventLoop,
-        executor: ThreadExecutor(name: "records"),
-        denseExecutor: ThreadExecutor(name: "dense records"),
+        executor: HelperThread(name: "records"),
+        denseExecutor: HelperThread(name: "dense records"),
         madeBytesMax: options.limits.memoryMax / 8 / manager.directory.shards.count
     )
     /// Searches by time, lists of delayed messages and the append times of repeated batches: they

@@ -60,6 +60,8 @@ actor HostAddresses {
     init(lookUp: @escaping LookUp = HostAddresses.system, called: HostLookUps = .shared) {
         self.called = called
         self.lookUp = lookUp
+        // NIO traps if it gets no thread, and only at a daemon's start there are surely enough.
+        _ = (Self.strangersThread, Self.membersThreads)
     }
 
     /// Sets from which other addresses hosts may call.
