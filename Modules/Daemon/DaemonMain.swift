@@ -57,11 +57,13 @@ public enum DaemonMain {
     ///   - name: The daemon's name: `brokerd`.
     ///   - arguments: The command line, the program's own name first.
     ///   - needs: What the system must allow a daemon with these settings.
+    ///   - endAtOnce: Ends the process, from any thread, when it stands still for lack of threads.
     ///   - serve: Runs the daemon; called when the settings are right and the process is set up.
     public static func run<RoleSettings: DaemonSettings>(
         _ name: String,
         arguments: [String] = CommandLine.arguments,
         needs: @Sendable (RoleSettings) -> ProcessNeeds = { _ in ProcessNeeds() },
+        endAtOnce: @escaping @Sendable (ExitStatus) -> Void,
         serve: @Sendable (DaemonStart<RoleSettings>) async -> ExitStatus
     ) async -> ExitStatus {
         if let refusal = ArgumentBytes.refusal(CommandLine.argc, CommandLine.unsafeArgv) {
@@ -96,6 +98,11 @@ public enum DaemonMain {
         pipeline.level = DaemonSetup.level(settings.logLevel)
         defer { pipeline.close() }
         let logger = Logger(label: "martlet.\(name)")
+        ThreadWatch().start {
+            LogLines.threadsUsedUp(name, logger)
+            pipeline.close()
+            endAtOnce(.failure)
+        }
         for risk in settings.risks { LogLines.settingsWarning(risk.text, logger) }
         for text in settings.templateRemains { LogLines.settingsWarning(text, logger) }
         return await serve(

@@ -52,6 +52,16 @@ enum LogLines {
         )
     }
 
+    static func threadsUsedUp(_ name: String, _ logger: Logger) {
+        logger.critical(
+            """
+            \(name) ends with status 1: it stands still, and the system gives it no more threads: \
+            raise TasksMax= of the unit, or the limit of its user's processes
+            """,
+            metadata: id(.limitTooLow)
+        )
+    }
+
     static func stopTookTooLong(_ name: String, _ logger: Logger) {
         logger.error("\(name) did not stop in time and ends as it is", metadata: id(.daemonFailed))
     }

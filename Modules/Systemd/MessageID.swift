@@ -19,7 +19,7 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
     public static let daemonStopped = MessageID("4761695b766344d4aeb87a373e507592")
     /// The daemon ends because something failed that it cannot work without.
     public static let daemonFailed = MessageID("07ffd9ec02f94fa3895e7b372eff4d5b")
-    /// A limit of the system is too low for the daemon to start.
+    /// A limit of the system is too low for the daemon to start, or to go on.
     public static let limitTooLow = MessageID("ef02e1ad93734b5ea915615db9819227")
     /// The settings may take more memory than the system allows.
     public static let memoryLimitLow = MessageID("ae8fd63acf1941899431a851c1501946")

@@ -7,11 +7,15 @@ import Testing
 @Suite struct DaemonMainTests {
     /// Runs a broker's command line; what would serve is never reached by any of these.
     private func status(_ arguments: String...) async -> Daemon.ExitStatus {
-        await DaemonMain.run("testd", arguments: ["/usr/sbin/testd"] + arguments) {
-            (start: DaemonStart<BrokerSettings>) in
-            Issue.record("\(start.name) serves")
-            return .software
-        }
+        await DaemonMain.run(
+            "testd",
+            arguments: ["/usr/sbin/testd"] + arguments,
+            endAtOnce: { _ in },
+            serve: { (start: DaemonStart<BrokerSettings>) in
+                Issue.record("\(start.name) serves")
+                return .software
+            }
+        )
     }
 
     private func configuration(_ name: String) -> String {

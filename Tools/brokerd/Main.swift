@@ -22,11 +22,17 @@ enum Main {
         ]
     }
 
-    static func main() async {
-        let status = await DaemonMain.run("brokerd", needs: BrokerDaemon.needs) { start in
+    static func main() async { await run() }
+
+    /// Exits here, because the way back to the main actor may need a new thread.
+    private static func run() async {
+        let status = await DaemonMain.run("brokerd", needs: BrokerDaemon.needs, endAtOnce: end) {
+            start in
             let broker = BrokerDaemon(start)
             return await broker.run(services(of: broker))
         }
         exit(status.rawValue)
     }
+
+    private static func end(_ status: ExitStatus) { _exit(status.rawValue) }
 }

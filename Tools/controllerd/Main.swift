@@ -20,11 +20,16 @@ enum Main {
         ]
     }
 
-    static func main() async {
-        let status = await DaemonMain.run("controllerd") { start in
+    static func main() async { await run() }
+
+    /// Exits here, because the way back to the main actor may need a new thread.
+    private static func run() async {
+        let status = await DaemonMain.run("controllerd", endAtOnce: end) { start in
             let controller = ControllerDaemon(start)
             return await controller.run(services(of: controller))
         }
         exit(status.rawValue)
     }
+
+    private static func end(_ status: ExitStatus) { _exit(status.rawValue) }
 }
