@@ -119,13 +119,17 @@ extension BrokerSettings {
             ("client_memory_bytes", clientMemoryMax(of: limit)),
             ("tail_cache_bytes", log.tailCacheBytes),
             ("compaction_memory_bytes", compactionMemoryBytes),
+            // Each of these may take about as much as clients. One careless application fills one
+            // of them. If all counted, no limit would be enough for the default, a quarter of it.
+            ("producers or transactions or share groups", clientMemoryMax(of: limit)),
         ]
         let needed = uses.reduce(0) { $0 + $1.1 }
         guard needed > limit else { return nil }
         let list = uses.map { "\($0) \($1 >> 20)" }.joined(separator: ", ")
         return """
             it may have \(limit >> 20) MiB of memory and may need \(needed >> 20) (\(list)): \
-            raise MemoryMax= of the unit, or lower these settings
+            raise MemoryMax= of the unit, or lower these settings; the last part follows \
+            client_memory_bytes
             """
     }
 }

@@ -28,14 +28,25 @@ import Testing
     }
 
     @Test func `settings that may take more memory than the unit allows are named`() throws {
-        #expect(try settings().memoryShortage(limit: 256 << 20) == nil)
         #expect(
             try settings("tail_cache_bytes: 1GiB").memoryShortage(limit: 1 << 30) == """
-                it may have 1024 MiB of memory and may need 1392 (the program 48, \
-                client_memory_bytes 256, tail_cache_bytes 1024, compaction_memory_bytes 64): \
-                raise MemoryMax= of the unit, or lower these settings
+                it may have 1024 MiB of memory and may need 1648 (the program 48, \
+                client_memory_bytes 256, tail_cache_bytes 1024, compaction_memory_bytes 64, \
+                producers or transactions or share groups 256): raise MemoryMax= of the unit, or \
+                lower these settings; the last part follows client_memory_bytes
                 """
         )
+    }
+
+    @Test func `what partitions remember counts towards the memory that a broker needs`() throws {
+        let fixed = try settings("client_memory_bytes: 256MiB")
+        #expect(fixed.memoryShortage(limit: 687 << 20) != nil)
+        #expect(fixed.memoryShortage(limit: 688 << 20) == nil)
+    }
+
+    @Test(arguments: [352, 512, 1024, 65_536])
+    func `the default settings fit into every usual limit of memory`(mebibytes: Int) throws {
+        #expect(try settings().memoryShortage(limit: mebibytes << 20) == nil)
     }
 
     @Test func `common settings hide the differences that are meant`() throws {

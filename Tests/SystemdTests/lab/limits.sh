@@ -50,7 +50,7 @@ section "MemoryMax"
 t "brokerd starts with 128 MiB" limit MemoryMax=128M
 eq "which is what the kernel enforces" "$(group brokerd memory.max)" $((128 << 20))
 has "it warns that its settings may take more" "$(j -u brokerd -p warning -o cat)" \
-    "it may have 128 MiB of memory and may need 240"
+    "it may have 128 MiB of memory and may need 304"
 t "a topic is made" martlet topic create large --partitions 1 --replication-factor 1
 line=$(head -c 450000 /dev/urandom | base64 -w 0)
 # One after the other, so that the number of messages that are acknowledged is known.
