@@ -375,28 +375,6 @@ extension SegmentReader {
         return found?.flags.contains(.lost) ?? true
     }
 
-    /// Whether a row is the last one of a gap that cannot be made again, and a batch of that gap is
-    /// whole on the disk.
-    ///
-    /// - Throws: if the disk refuses a read.
-    func hidesWholeBatch(_ row: EntryRow, in span: GroupView.Span) throws(RaftLogError) -> Bool {
-        guard row.flags.contains(.lost), row.isBatch else { return false }
-        return try strictly(files.store) { files throws(RaftLogError) -> Bool in
-            let reader = through(files)
-            // A row that is stored as lost stands for a frame that was lost.
-            guard try reader.stored(from: row.index, count: 1, in: span)[0] == nil else {
-                return false
-            }
-            var position = row.position
-            while let batch = reader.batch(at: position, in: span) {
-                guard batch.baseOffset < row.nextOffset else { return false }
-                if batch.baseOffset >= row.baseOffset, batch.hasRightChecksum { return true }
-                position += UInt64(batch.count)
-            }
-            return false
-        }
-    }
-
     /// What there is of a damaged batch; nil if the disk refuses to read it.
     private func damagedBytes(of row: EntryRow, in span: GroupView.Span) -> [UInt8]? {
         let filling = [UInt8](repeating: 0, count: max(0, BatchPayload.bytesMin - row.length))

@@ -1,5 +1,6 @@
 import Disk
 import Model
+import Raft
 import RecordBatch
 import Testing
 
@@ -95,6 +96,52 @@ import Testing
         #expect(harness.files.contents(of: path)?.count == size)
         try Self.clean(harness, by: Cleaner(from: 6))
         #expect(harness.groups[1001]?.entriesStartOffset == 30)
+    }
+
+    /// The offset, the length and the magic byte of the first of three batches.
+    @Test(arguments: [1, 9, 11, 16])
+    func `a whole batch without a row stays behind a destroyed header`(byte: Int) throws {
+        let harness = try CleaningTests.fill()
+        let store = try #require(harness.directory.writer.store(of: 1001))
+        let path = SegmentPath.of(store.directory, 1, "log")
+        let size = try #require(harness.files.contents(of: path)).count
+        for place in [byte, size - 3] { #expect(harness.files.flipBit(of: path, at: place * 8)) }
+        let rows = SegmentPath.of(store.directory, 1, "entries")
+        let header = Array(try #require(harness.files.contents(of: rows))[..<SegmentHeader.bytes])
+        #expect(harness.files.replaceContents(of: rows, with: header))
+        #expect(throws: RaftLogError.self) { try Self.clean(harness, by: Cleaner()) }
+        #expect(harness.files.contents(of: path)?.count == size)
+        #expect(throws: RaftLogError.self) {
+            try BaseCopyTests.piece(of: harness, from: 0, below: 30, skipsDamaged: true)
+        }
+    }
+
+    @Test func `lost rows hold up no cleaning if none of their batches is whole`() throws {
+        let harness = try CleaningTests.fill()
+        let store = try #require(harness.directory.writer.store(of: 1001))
+        let path = SegmentPath.of(store.directory, 1, "log")
+        let zeros = try #require(harness.files.contents(of: path)).map { _ in UInt8(0) }
+        #expect(harness.files.replaceContents(of: path, with: zeros))
+        let rows = SegmentPath.of(store.directory, 1, "entries")
+        let header = Array(try #require(harness.files.contents(of: rows))[..<SegmentHeader.bytes])
+        #expect(harness.files.replaceContents(of: rows, with: header))
+        try Self.clean(harness, by: Cleaner())
+        #expect(harness.groups[1001]?.entriesStartOffset == 30)
+    }
+
+    @Test(arguments: [-62, -61, -60, -17, -1, 0, 1])
+    func `a batch is found where two steps of the search meet`(shift: Int) throws {
+        let harness = try CleaningTests.fill()
+        let store = try #require(harness.directory.writer.store(of: 1001))
+        let path = SegmentPath.of(store.directory, 1, "log")
+        let batches = try #require(harness.files.contents(of: path))
+        let place = SegmentReader.searchStepBytes + shift
+        let filling = [UInt8](repeating: 0, count: place)
+        #expect(harness.files.replaceContents(of: path, with: filling + batches))
+        let reader = harness.directory.segments(store)
+        let span = try #require(reader.view.spans.first)
+        let found = reader.firstWholeBatch(from: 0, to: .max, offsets: 0..<6, in: span)
+        #expect(found == UInt64(place))
     }
 
     @Test func `a damaged batch goes when all of its records are deleted`() throws {
