@@ -38,7 +38,9 @@ extension SegmentReader {
                         "the row of entry \(entry) is wrong"
                     )
                 }
-                let all = whole ?? madeAroundDamage(gap, in: span) ?? gap.lostRows
+                let all =
+                    whole ?? madeAroundDamage(gap, in: span)
+                    ?? madeInBaseAroundDamage(gap, in: span) ?? gap.lostRows
                 let wanted = all.dropFirst(Int(entry - gap.first))
                 rows.append(contentsOf: wanted.prefix(count - rows.count))
                 break

@@ -39,6 +39,60 @@ import Testing
         }
     }
 
+    /// The file of the base's batches, and where each of them begins and the last one ends.
+    private static func places(in harness: Harness) throws -> (path: String, places: [Int]) {
+        let base = try #require(harness.groups[1001]?.base)
+        let span = try #require(base.view.spans.first)
+        let store = try #require(harness.directory.writer.store(of: 1001))
+        var reader = harness.directory.segments(store)
+        reader.view = base.view
+        let rows = try reader.rows(from: 1, count: rowCount, in: span)
+        let ends = rows.map { Int($0.logEnd) }
+        return (SegmentPath.of(base.directory, 1, "log"), [0] + ends)
+    }
+
+    /// Overwrites batches of the base with zeros; their rows must still be whole.
+    private static func destroy(batches: Range<Int>, in harness: Harness) throws {
+        let (path, places) = try Self.places(in: harness)
+        var bytes = try #require(harness.files.contents(of: path))
+        for place in places[batches.lowerBound]..<places[batches.upperBound] { bytes[place] = 0 }
+        #expect(harness.files.replaceContents(of: path, with: bytes))
+    }
+
+    /// The records of the base that a consumer gets who goes on behind damage.
+    private static func readable(_ harness: Harness) throws -> [SeenRecord] {
+        var (records, offset): ([SeenRecord], Offset) = ([], 0)
+        while offset < 30 {
+            do {
+                let bytes = try harness.readBatches(from: offset, below: 30, maxBytes: 300)
+                let (found, next) = try SeenRecord.read(bytes)
+                records += found
+                offset = try #require(next)
+            } catch RaftLogError.baseDamaged(let damage) {
+                try #require(damage.nextOffset > offset && !damage.mayBeWhole)
+                offset = damage.nextOffset
+            }
+        }
+        return records
+    }
+
+    /// The records of the base that a new copy gets.
+    private static func copied(_ harness: Harness) throws -> [SeenRecord] {
+        var (records, offset): ([SeenRecord], Offset) = ([], 0)
+        while offset < 30 {
+            let piece = try BaseCopyTests.piece(
+                of: harness,
+                from: offset,
+                below: 30,
+                skipsDamaged: true
+            )
+            let (found, next) = try SeenRecord.read(piece.bytes)
+            records += found
+            offset = next ?? 30
+        }
+        return records
+    }
+
     @Test(arguments: [true, false], [true, false])
     func `no record is lost, and the next cleaning works`(isAlone: Bool, restarts: Bool) throws {
         for first in 0..<Self.rowCount {
@@ -155,11 +209,58 @@ import Testing
         }
     }
 
+    @Test(arguments: [0..<1, 0..<3, 3..<4, 4..<7, 7..<10, 9..<10], [true, false])
+    func `a destroyed stretch among lost rows costs only its own batches`(
+        batches: Range<Int>,
+        restarts: Bool
+    ) throws {
+        // All rows, and only those of the stretch and one on each side.
+        let around = max(0, batches.lowerBound - 1)..<min(Self.rowCount, batches.upperBound + 1)
+        for rows in [0..<Self.rowCount, around] {
+            var (harness, path) = try Self.thinned(isAlone: true)
+            var whole = try Self.readable(harness)
+            whole.removeSubrange(2 * batches.lowerBound..<2 * batches.upperBound)
+            try Self.destroy(batches: batches, in: harness)
+            Self.damage(rows: rows, of: path, in: harness)
+            if restarts {
+                try harness.close()
+                harness = try Harness(harness.files)
+            }
+            #expect(try Self.readable(harness) == whole, "rows \(rows)")
+            #expect(try Self.copied(harness) == whole, "rows \(rows)")
+            try harness.fillKeyed(segments: 2, from: 5, try #require(harness.groups[1001]))
+            #expect(try harness.clean() != nil, "rows \(rows)")
+            // Later records have replaced those of the other keys.
+            let left = try Self.readable(harness)
+            #expect(left == whole.filter { $0.key.hasPrefix("only") }, "rows \(rows)")
+        }
+    }
+
+    @Test func `a batch among lost rows is not given with a changed offset`() throws {
+        let (harness, path) = try Self.thinned(isAlone: true)
+        let (batches, places) = try Self.places(in: harness)
+        // The batch at offset 8 now says 9, which the next one does not follow.
+        #expect(harness.files.flipBit(of: batches, at: (places[2] + 7) * 8))
+        Self.damage(rows: 1..<5, of: path, in: harness)
+        #expect(try Self.readable(harness).map(\.offset.rawValue).prefix(3) == [2, 3, 16])
+        #expect(throws: RaftLogError.self) { try Self.copied(harness) }
+    }
+
+    @Test func `batches among lost rows are not given up while the disk refuses them`() throws {
+        let (harness, path) = try Self.thinned(isAlone: true)
+        let (batches, _) = try Self.places(in: harness)
+        Self.damage(rows: 1..<5, of: path, in: harness)
+        harness.files.breakSector(of: batches, at: 0)
+        let error = #expect(throws: RaftLogError.self) {
+            try harness.readBatches(from: 8, below: 30, maxBytes: 1)
+        }
+        #expect(error?.mayBeWhole == true)
+    }
+
+    /// Two stretches are damaged, with whole batches between them.
     @Test func `whole batches without rows are left out by no copy and no cleaning`() throws {
         let (harness, path) = try Self.thinned(isAlone: true)
-        let batches = try #require(try CleaningTests.baseFiles(harness).first { $0 != path })
-        let size = try #require(harness.files.contents(of: batches)).count
-        #expect(harness.files.flipBit(of: batches, at: (size - 3) * 8))
+        for number in [6, 9] { try Self.destroy(batches: number..<number + 1, in: harness) }
         Self.damage(rows: 6..<Self.rowCount, of: path, in: harness)
         #expect(throws: RaftLogError.self) {
             try BaseCopyTests.piece(of: harness, from: 20, below: 30, skipsDamaged: true)
@@ -170,9 +271,7 @@ import Testing
 
     @Test func `a scrub names all offsets of batches whose rows are lost`() throws {
         let (harness, path) = try Self.thinned(isAlone: true)
-        let batches = try #require(try CleaningTests.baseFiles(harness).first { $0 != path })
-        let size = try #require(harness.files.contents(of: batches)).count
-        #expect(harness.files.flipBit(of: batches, at: (size - 3) * 8))
+        for number in [6, 9] { try Self.destroy(batches: number..<number + 1, in: harness) }
         Self.damage(rows: 6..<Self.rowCount, of: path, in: harness)
         var ends: [Offset] = []
         var next: ScrubPlace? = ScrubPlace(before: 0)
