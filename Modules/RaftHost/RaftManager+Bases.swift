@@ -1,4 +1,5 @@
 import DequeModule
+import Disk
 public import Model
 import NIOCore
 import Raft
@@ -97,8 +98,7 @@ extension RaftManager {
                     }
                     replica.endBaseFetch()
                 case .failure(let error):
-                    LogLines.baseNotTaken(replica, from: fetch.source, error, manager.logger)
-                    replica.failBaseFetch()
+                    replica.fail(fetch, with: error)
                 }
             }
         }
@@ -129,8 +129,7 @@ extension RaftManager {
                     (fetch.missing, fetch.next) = (missing, missing.lowerBound)
                     manager.ask(fetch, for: replica)
                 case .failure(let error):
-                    LogLines.baseNotTaken(replica, from: fetch.source, error, manager.logger)
-                    replica.failBaseFetch()
+                    replica.fail(fetch, with: error)
                 }
             }
         }
@@ -230,8 +229,7 @@ extension RaftManager {
                     fetch.next = next
                     manager.ask(fetch, for: replica)
                 case .failure(let error):
-                    LogLines.baseNotTaken(replica, from: fetch.source, error, manager.logger)
-                    replica.failBaseFetch()
+                    replica.fail(fetch, with: error)
                 }
             }
         }
@@ -390,6 +388,25 @@ extension Replica {
         let pause = BaseFetch.pauseTicks << min(repairs.failedFetches, 7)
         repairs.failedFetches += 1
         endBaseFetch(pause: min(pause, BaseFetch.pauseTicksMax))
+    }
+
+    /// Tells of an error of the fetch that is under way, and ends it.
+    fileprivate func fail(_ fetch: BaseFetch, with error: RaftLogError) {
+        LogLines.baseNotTaken(self, from: fetch.source, error, manager.logger)
+        if case .disk(let failure) = error, failure.isOutOfRoom,
+            let index = fetch.snapshot?.snapshot?.metadata.index
+        {
+            repairs.snapshotWithoutRoom = index
+        }
+        failBaseFetch()
+    }
+
+    /// Whether this replica is behind since the cleaned records that it needs have found no room.
+    ///
+    /// Each try removes what it has written, so the disk does not look full.
+    public var lacksRoomForCleanedRecords: Bool {
+        guard let index = repairs.snapshotWithoutRoom else { return false }
+        return applied < index && !isStopped && !isSuspect
     }
 
     /// Notes that some of the records before the log cannot be read.

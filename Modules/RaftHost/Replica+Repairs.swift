@@ -45,6 +45,8 @@ struct Repairs {
     var endedFetches = 0
     /// Who was asked in vain for records before the log; the next fetch asks another, if it can.
     var silentSource: NodeID?
+    /// The entry of the last snapshot whose records have found no room on the disk.
+    var snapshotWithoutRoom: LogIndex?
     /// Whether the journal says that the log cannot begin behind an entry that was cleaned away.
     var hasToldOfPlace = false
     /// Whether the refusal of another replica's records was logged; false once some are taken.

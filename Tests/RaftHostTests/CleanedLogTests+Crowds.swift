@@ -20,6 +20,23 @@ extension CleanedLogTests {
         return try #require(cluster.replica(host))
     }
 
+    @Test func `a new copy whose records find no room says so until it has them`() throws {
+        let (cluster, leader) = try started()
+        cluster.loses = { BaseMessage.isOne($0) }
+        let newcomer = try join(cluster, leader)
+        let replica = try #require(cluster.replica(newcomer))
+        try #require(cluster.run { replica.baseFetch?.copy != nil })
+        #expect(!replica.lacksRoomForCleanedRecords)
+        // Less than 5 % are free, but the disk is not full.
+        newcomer.files.setCapacity(newcomer.files.usedBytes * 104 / 100)
+        cluster.loses = { _ in false }
+        #expect(cluster.run { replica.lacksRoomForCleanedRecords })
+        newcomer.files.setCapacity(nil)
+        #expect(hasAll(cluster, newcomer, of: leader, ticks: 2_000))
+        #expect(cluster.run { !replica.lacksRoomForCleanedRecords })
+        #expect(try offsets(cluster, newcomer) == offsets(cluster, leader))
+    }
+
     @Test func `who was asked in vain for damaged records is not asked next`() throws {
         let (cluster, leader) = try started()
         cluster.loses = { BaseMessage.isOne($0) }

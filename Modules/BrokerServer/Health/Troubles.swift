@@ -31,6 +31,8 @@ enum Trouble: Equatable, Sendable {
     case clientMemory
     /// The cleaning of a partition fails again and again.
     case compaction(topic: String, partition: Int32)
+    /// A copy cannot catch up, since the compacted records that it fetches find no room.
+    case unfetchedRecords(topic: String, partition: Int32)
     /// The broker's own certificates for these purposes have expired.
     case certificates([String])
     /// The controllers lack changes of the metadata that this broker has got from them.
@@ -101,7 +103,7 @@ enum Trouble: Equatable, Sendable {
         case .delayedMessages, .unmovedMessages: .delayedMessages
         case .connections: .connections
         case .clientMemory: .clientMemory
-        case .compaction: .compaction
+        case .compaction, .unfetchedRecords: .compaction
         case .certificates: .certificate
         case .olderControllers: .olderControllers
         case .staleMetadata: .staleMetadata
@@ -127,7 +129,7 @@ enum Trouble: Equatable, Sendable {
         case .stalledCopy(let topic, _), .otherMembers(let topic, _): topic
         case .unmovedMessages(let topic, _), .stalledMove(let topic, _, _): topic
         case .lateWrites(let topic, _), .transactions(let topic, _): topic
-        case .shareRecords(let topic, _): topic
+        case .shareRecords(let topic, _), .unfetchedRecords(let topic, _): topic
         default: nil
         }
     }
@@ -151,6 +153,8 @@ enum Trouble: Equatable, Sendable {
         case .connections(let refusal): "new clients are refused: \(refusal)"
         case .clientMemory: "requests wait, because client_memory_bytes is used up"
         case .compaction(let topic, let number): "\(topic)-\(number) cannot be compacted"
+        case .unfetchedRecords(let topic, let number):
+            "its copy of \(topic)-\(number) stays behind: the compacted records find no room"
         case .certificates(let purposes):
             "its \(purposes.joined(separator: " and its ")) certificate "
                 + "\(purposes.count == 1 ? "has" : "have") expired"
@@ -224,6 +228,10 @@ enum Trouble: Equatable, Sendable {
         case .compaction:
             "Its log grows meanwhile. The broker's journal says why; a cleaning needs free room "
                 + "on the disk."
+        case .unfetchedRecords:
+            "Make room on its disk for these records and 5 % of the disk besides, or choose "
+                + "another broker with martlet cluster reassign. It tries again by itself. This "
+                + "is said until a minute after the copy has them."
         case .certificates: CertificateReport.renewalAdvice
         case .olderControllers: Self.olderControllersAdvice
         case .stalledTransaction:
@@ -400,6 +408,9 @@ extension Shard {
         lookAtMembers()
         if let partition = table.all.first(where: \.failsToClean) {
             troubles.note(.compaction(topic: partition.topic, partition: partition.id))
+        }
+        if let one = table.all.first(where: { $0.replica?.lacksRoomForCleanedRecords == true }) {
+            troubles.note(.unfetchedRecords(topic: one.topic, partition: one.id))
         }
         guard others.number == 0 else { return }
         let expired = options.certificates().filter { $0.isOwnAndExpired(at: unixMilliseconds) }
