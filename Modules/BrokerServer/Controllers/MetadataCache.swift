@@ -54,6 +54,8 @@ final class MetadataCache {
         var isContinued = true
         /// The names of topics that exist no more.
         var deletedTopics: [String] = []
+        /// The highest term that was reported of each of them.
+        var lastTerms: [TopicName: Term] = [:]
         /// The users that its commands have deleted; later ones may have made them again.
         var deletedUsers: Set<String> = []
         /// What is new since the version that was held, in order.
@@ -126,7 +128,7 @@ final class MetadataCache {
         if let full = update.full {
             // An older snapshot was overtaken by newer changes on its way.
             if full.metadata.version >= cluster.version {
-                change.deletedTopics = replace(with: full.metadata)
+                replace(with: full.metadata, &change)
                 change.frames = [.snapshot(full.text, at: cluster.version)]
                 change.configuredTopics = nil
             }
@@ -145,26 +147,27 @@ final class MetadataCache {
             for effect in effects { change.noteSettings(effect) }
             if effects.contains(where: \.changesSettings) { settingsVersion = version }
             for case .userRemoved(let name) in effects { change.deletedUsers.insert(name) }
-            for case .topicDeleted(let topic) in effects {
-                forgetLeaders(of: topic)
-                change.deletedTopics.append(topic.name.text)
-            }
+            for case .topicDeleted(let topic) in effects { forget(topic, &change) }
         }
         isConfirmed = true
         return change
     }
 
     /// Takes the whole metadata, and names the topics that it does not hold any more.
-    private func replace(with full: ClusterMetadata) -> [String] {
+    private func replace(with full: ClusterMetadata, _ change: inout Change) {
         let deleted = cluster.topics.filter { full.topic($0.topicID) == nil }
-        for topic in deleted { forgetLeaders(of: topic) }
+        for topic in deleted { forget(topic, &change) }
         cluster = full
         settingsVersion = full.version
-        return deleted.map(\.name.text)
     }
 
-    private func forgetLeaders(of topic: TopicInfo) {
-        for partition in topic.partitions { leaders.forget(partition.group) }
+    private func forget(_ topic: TopicInfo, _ change: inout Change) {
+        change.deletedTopics.append(topic.name.text)
+        for partition in topic.partitions {
+            guard let term = leaders.leader(of: partition.group)?.term else { continue }
+            change.lastTerms[topic.name] = max(term, change.lastTerms[topic.name] ?? 0)
+            leaders.forget(partition.group)
+        }
     }
 }
 

@@ -83,7 +83,9 @@ extension Shard {
                 // The metadata may have changed while the disk was at work.
                 self.configure(partition)
                 self.host(partition)
-                if let term = request.formerTerm { partition.replica?.skipTerms(through: term) }
+                if let term = self.formerTerm(of: request) {
+                    partition.replica?.skipTerms(through: term)
+                }
                 if !request.join, identity.members.count == 1, self.options.lastTerm > 0 {
                     // The partition may have existed before somebody accepted an older copy: then
                     // clients may know later terms.
@@ -95,6 +97,16 @@ extension Shard {
             case .failure(let error): completion(.failure(Refusal("\(error)")))
             }
         }
+    }
+
+    /// The last term of a deleted topic whose name a new group takes; nil if none is known.
+    ///
+    /// A controller knows it only if it has led since the deletion.
+    private func formerTerm(of request: StartPartitionRaftGroupRequest) -> Term? {
+        guard !request.join, let name = TopicName(request.topicName),
+            let own = formerTerms[name]
+        else { return request.formerTerm }
+        return max(own, request.formerTerm ?? 0)
     }
 
     /// The durable identity that an order gives to this broker's replica.

@@ -96,6 +96,8 @@ final class Shard {
     var deleting: Set<RaftGroupID> = []
     /// The request that started each group: the same one again is a replay.
     var recentStarts: [RaftGroupID: RequestID] = [:]
+    /// How far the terms had come in topics that were deleted while this broker ran.
+    private(set) var formerTerms = FormerTerms()
     /// Whether the controllers had a leader at the last tick.
     private(set) var hearsControllers = false
     /// Whether the metadata here have been as new as the controllers' since the start, and since
@@ -231,6 +233,7 @@ extension Shard {
     /// Follows metadata that have changed.
     func follow(_ change: MetadataCache.Change) {
         if !change.deletedTopics.isEmpty { coordinator.topicsDeleted(change.deletedTopics) }
+        for (name, term) in change.lastTerms { formerTerms.note(term, of: name) }
         stopGivenUpReplicas()
         let topics = change.configuredTopics
         for partition in table.all where topics?.contains(partition.topic) ?? true {

@@ -130,6 +130,30 @@ import Testing
         #expect(own.isLeader && own.term == 8)
     }
 
+    @Test func `a broker knows the terms of a former topic when the controllers do not`() throws {
+        let manual = try ManualBroker()
+        defer { manual.close() }
+        let name = try #require(TopicName("orders"))
+        let creation = TopicCreation(name: name, topicID: Self.topic, assignments: [[1]])
+        manual.controller.commit(.createTopic(creation))
+        let info = try #require(manual.broker.metadata.partition("orders", 0))
+        let version = manual.broker.metadata.version
+        let push = MetadataChangedRequest(
+            version: version,
+            fromVersion: version,
+            leaders: [LeaderReport(group: info.group, term: 7, node: info.replicas[0].node)]
+        )
+        manual.broker.apply(try MetadataUpdate(push))
+        manual.controller.commit(.deleteTopic(Self.topic))
+        // The orders of this controller name no former term, like those of a new leader.
+        manual.createTopic("orders")
+        manual.createTopic("others")
+        let terms: [Term?] = ["orders", "others"].map {
+            manual.broker.shard.table.partition($0, 0)?.leadership.term
+        }
+        #expect(terms == [8, 1])
+    }
+
     @Test func `a group that is given to a second topic shows older controllers`() async throws {
         let broker = try await TestBroker.start()
         try await broker.createTopic("orders")
