@@ -206,6 +206,7 @@ extension ClusterController {
         leaderState?.tracker.noteWrites(of: id, hang: request.hasHangingWrites == true)
         noteDisks(of: id, in: request.session, areFull: request.hasFullDisks == true)
         noteWaitingMoves(Set(request.waitingMoves ?? []), of: id)
+        noteAccepted(request.acceptedCopies ?? [], of: broker)
         leaderState?.tracker.knows(request.featureLevel ?? 1, id)
         called(id, giving: request.givenKey)
         leaderState?.pushes.holds(request.metadataVersion, id)
@@ -237,6 +238,18 @@ extension ClusterController {
             brokersLatestMilliseconds: brokersLatestMilliseconds,
             missesPushes: leaderState?.pushes.outOfReachSince(id) == nil ? nil : true
         )
+    }
+
+    /// Takes over which older copies an earlier leader has let in: it may not have filled them.
+    ///
+    /// Not before all brokers were heard: until then the plan takes each to run all its replicas.
+    private func noteAccepted(_ copies: [DirectoryID], of broker: BrokerInfo) {
+        guard !copies.isEmpty, knowsFullBrokers else { return }
+        for copy in copies where broker.has(copy) {
+            guard leaderState?.acceptedCopies[copy] != broker.session else { continue }
+            leaderState?.acceptedCopies[copy] = broker.session
+            leaderState?.needsPlan = true
+        }
     }
 
     private func markOnline(_ broker: BrokerInfo) {

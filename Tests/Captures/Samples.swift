@@ -99,7 +99,8 @@ package enum Samples {
             unixMilliseconds: 1_700_000_000_000,
             hasHangingWrites: true,
             hasFullDisks: true,
-            waitingMoves: [1001]
+            waitingMoves: [1001],
+            acceptedCopies: [further.directoryID]
         ),
         ReportLeadersRequest(
             session: SessionID(id),

@@ -294,4 +294,28 @@ import Testing
         try await world.settle { !replacedNodes(world).isEmpty }
         #expect(replacedNodes(world) == [NodeID(owner: 3, incarnation: 1)])
     }
+
+    @Test func `the next leader fills an accepted copy that the broker tells it of`() async throws {
+        let world = try await worldWithOrders()
+        try await world.lose(2)
+        // The copy is older than the topic.
+        world.brokers.change(3) { $0.groups = [:] }
+        try await register(3, world, session: 2, found: 3, acceptance: 1) { $0.isAccepted = true }
+        let next = await world.successor()
+        next.brokers.change(2) { $0.isUp = true }
+        try await next.settle {
+            next.metadata.onlineBrokers.count == 3
+                && next.capture.texts.contains { $0.contains("does not run its replica") }
+        }
+        #expect(replacedNodes(next).isEmpty, "nobody has told it of the acceptance")
+        let beat = BrokerHeartbeatRequest(
+            session: session(2),
+            metadataVersion: next.brokers[3].version,
+            digest: next.brokers.digest(3),
+            acceptedCopies: [next.brokers[3].directory]
+        )
+        _ = try await next.controller.heartbeat(beat, of: BrokerID(3))
+        try await next.settle { !replacedNodes(next).isEmpty }
+        #expect(replacedNodes(next) == [NodeID(owner: 3, incarnation: 1)])
+    }
 }

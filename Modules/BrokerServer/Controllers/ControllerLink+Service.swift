@@ -87,6 +87,9 @@ extension ControllerLink {
             try await Task.sleep(for: .seconds(10))
             throw InterBrokerError.refused(Refusal("wrong cluster ID"))
         }
+        for (directory, age) in registration.logAges where age.isAccepted == true {
+            if !acceptedCopies.contains(directory) { acceptedCopies.append(directory) }
+        }
         if registration.logAge != nil {
             // Before they are told more: all of it is to be reported from now on.
             try await state.admitted(acceptance: configuration.acceptance)
@@ -122,6 +125,7 @@ extension ControllerLink {
         let hosted = try await broker.all { $0.shard.hostedReplicas() }.flatMap(\.self)
         let waiting = try await broker.all { $0.shard.reassigner.waitingMoves }.flatMap(\.self)
         let moreDirectories = state.told(configuration.furtherLogs())
+        let accepted = acceptedCopies.isEmpty ? nil : acceptedCopies
         let start = NIODeadline.now()
         let (request, controllers) = try await broker.run { broker in
             let hangs = broker.troubles.contains { $0.kind == .hangingWrites }
@@ -138,7 +142,8 @@ extension ControllerLink {
                 unixMilliseconds: broker.unixMilliseconds,
                 hasHangingWrites: hangs ? true : nil,
                 hasFullDisks: broker.shard.manager.areAllDisksFull ? true : nil,
-                waitingMoves: waiting.isEmpty ? nil : waiting
+                waitingMoves: waiting.isEmpty ? nil : waiting,
+                acceptedCopies: accepted
             )
             return (request, broker.metadata.controllers)
         }

@@ -74,6 +74,8 @@ public actor ControllerLink {
     private var full: Set<String> = []
     /// Whether this run of the process is registered with the current leader.
     var isRegistered = false
+    /// The data directories that were let in as older copies since this process started.
+    var acceptedCopies: [DirectoryID] = []
     /// How many heartbeats in a row were answered with older metadata than this broker has.
     var olderAnswers = 0
     var metadataWatch = MetadataWatch()

@@ -205,6 +205,9 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
     /// The moving groups that it leads and whose copy there has lost entries; nil if there are
     /// none, as from older releases.
     public var waitingMoves: [RaftGroupID]?
+    /// Its data directories that were let in as older copies in this session; nil if there are
+    /// none, as from older releases.
+    public var acceptedCopies: [DirectoryID]?
 
     /// Makes a value from its fields.
     public init(
@@ -221,7 +224,8 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
         unixMilliseconds: Int64? = nil,
         hasHangingWrites: Bool? = nil,
         hasFullDisks: Bool? = nil,
-        waitingMoves: [RaftGroupID]? = nil
+        waitingMoves: [RaftGroupID]? = nil,
+        acceptedCopies: [DirectoryID]? = nil
     ) {
         self.session = session
         self.metadataVersion = metadataVersion
@@ -237,6 +241,7 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
         self.hasHangingWrites = hasHangingWrites
         self.hasFullDisks = hasFullDisks
         self.waitingMoves = waitingMoves
+        self.acceptedCopies = acceptedCopies
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -254,6 +259,7 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
         case hasHangingWrites = "hanging_writes"
         case hasFullDisks = "full_disks"
         case waitingMoves = "waiting_moves"
+        case acceptedCopies = "accepted_copies"
     }
 }
 

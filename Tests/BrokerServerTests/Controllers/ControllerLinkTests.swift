@@ -25,6 +25,8 @@ import Testing
             /// How far the log had come, as registrations and heartbeats said.
             let ages = Mutex<[LogAge?]>([])
             let reached = Mutex<[UInt64?]>([])
+            /// The accepted older copies, as the last heartbeat named them.
+            let accepted = Mutex<[DirectoryID]?>(nil)
             /// What is said to a registration instead of yes.
             let refusal = Mutex<Refusal?>(nil)
             /// The further data directories, as each registration and heartbeat names them.
@@ -66,6 +68,7 @@ import Testing
             case let heartbeat as BrokerHeartbeatRequest:
                 if heartbeat.isLeaving == true { seen.goodbyes.add(1, ordering: .relaxed) }
                 seen.keys.withLock { $0[.brokerHeartbeat] = heartbeat.givenKey }
+                seen.accepted.withLock { $0 = heartbeat.acceptedCopies }
                 seen.reached.withLock { $0.append(heartbeat.logReached) }
                 seen.further.withLock { $0.append(heartbeat.moreDirectories) }
                 answer = BrokerHeartbeatResponse(wantGroups: false, metadataVersion: 0)
@@ -375,7 +378,13 @@ import Testing
             }
             work.cancel()
             await work.value
-            return try #require(seen.ages.withLock { $0.first } ?? nil)
+            let told = try #require(seen.ages.withLock { $0.first } ?? nil)
+            // A later leader learns of the acceptance only from the heartbeats.
+            let named = seen.accepted.withLock { $0 }
+            let own = ControllerLink.Configuration.ofFirstBroker().registration.directoryID
+            let wanted: [DirectoryID]? = told.isAccepted == true ? [own] : nil
+            #expect(named == wanted)
+            return told
         }
         #expect(try await start(found: 7) == LogAge(found: 7, reached: 99))
         #expect(try await start(found: 5, refusal: .olderCopy(of: 1)).found == 5)
