@@ -175,6 +175,7 @@ peer_connections: single
 
 # Time to open a connection to a peer. A call also ends if the network does not deliver its
 # request for so long, or for 3 seconds if that is more.
+# For a controller it is at most 2 seconds, since heartbeats wait meanwhile.
 # unit: milliseconds | default: 10000 | 10 to 300000
 inter_broker_connect_timeout_ms: 10000
 
