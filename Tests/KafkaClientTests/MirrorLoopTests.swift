@@ -2,7 +2,6 @@ import ArgumentParser
 import KafkaProtocol
 import Model
 import NIOCore
-import Synchronization
 import Testing
 import ToolSupport
 
@@ -33,12 +32,6 @@ extension MirrorLoop {
     private static let first = FakeBroker.PartitionKey(topic: "orders", partition: 0)
     private static let second = FakeBroker.PartitionKey(topic: "orders", partition: 1)
 
-    private final class Lines: Sendable {
-        let all = Mutex<[String]>([])
-
-        func count(_ part: String) -> Int { all.withLock { $0.count { $0.contains(part) } } }
-    }
-
     private func wait(until holds: () async -> Bool) async throws {
         while await !holds() { try await Task.sleep(for: .milliseconds(5)) }
     }
@@ -58,92 +51,63 @@ extension MirrorLoop {
     /// - Parameter deadline: how long the mirror waits for a leader there.
     private func withMirror(
         deadline: TimeAmount = .seconds(20),
-        _ body: (_ there: FakeBroker, _ here: FakeBroker, Lines) async throws -> Void
+        _ body: (_ there: FakeBroker, _ here: FakeBroker, TwoClusters) async throws -> Void
     ) async throws {
-        let (there, source) = try await ClusterClientTests.setUp(partitions: 2, deadline: deadline)
-        let (here, target) = try await ClusterClientTests.setUp(partitions: 2)
-        await there.with { state in
-            state.clusterID = "other"
-            state.range = { $0 == .listDelayedMessages ? nil : KafkaVersions.advertised($0) }
+        try await TwoClusters.run(deadline: deadline) { two in
+            try await ClusterClientTests.send(["a", "b"], over: two.source)
+            let mirror = Task {
+                var loop = try await two.mirror(groups: true, ends: false)
+                let short = Duration.milliseconds(20)
+                loop.pauses = MirrorLoop.Pauses(look: short, group: short, retry: short)
+                loop.pauses.silence = .milliseconds(200)
+                try await loop.run()
+            }
+            await #expect(throws: Never.self) {
+                try await wait { two.count("everything is copied") == 1 }
+                try await body(two.there, two.here, two)
+            }
+            mirror.cancel()
+            _ = await mirror.result
         }
-        await here.with { $0.otherIDs[PositionTopic.name] = UniqueID(high: 7, low: 1) }
-        try await ClusterClientTests.send(["a", "b"], over: source)
-        let lines = Lines()
-        let mirror = Task {
-            var loop = try await MirrorLoop.ofAll(
-                from: source,
-                to: target,
-                groups: true,
-                ends: false
-            )
-            let short = Duration.milliseconds(20)
-            loop.pauses = MirrorLoop.Pauses(look: short, group: short, retry: short)
-            loop.pauses.silence = .milliseconds(200)
-            loop.say = { line in lines.all.withLock { $0.append(line) } }
-            try await loop.run()
-        }
-        await #expect(throws: Never.self) {
-            try await wait { lines.count("everything is copied") == 1 }
-            try await body(there, here, lines)
-        }
-        mirror.cancel()
-        _ = await mirror.result
-        for client in [source, target] { await client.close() }
-        for broker in [there, here] { await broker.stop() }
     }
 
     @Test func `a mirror does not end before the records that may have made a gap`() async throws {
-        let (there, source) = try await ClusterClientTests.setUp(partitions: 2)
-        let (here, target) = try await ClusterClientTests.setUp(partitions: 2)
-        for value in ["old", "other", "new"] {
-            try await ClusterClientTests.send([value], over: source)
-        }
-        await there.with { state in
-            state.clusterID = "other"
-            state.range = { $0 == .listDelayedMessages ? nil : KafkaVersions.advertised($0) }
-            state.topics["orders"]?[0].batches.removeFirst()
-            let grown = state.topics
-            state.topics["orders"]?[0].batches.removeLast()
-            state.topics["orders"]?[0].nextOffset = 2
-            // The groups are copied when the reading has stopped.
-            state.mischief = { [unowned state] api, _ in
-                if api == .listGroups, state.requests[.fetch] != nil { state.topics = grown }
-                return .none
+        try await TwoClusters.run { two in
+            for value in ["old", "other", "new"] {
+                try await ClusterClientTests.send([value], over: two.source)
             }
+            await two.there.with { state in
+                state.topics["orders"]?[0].batches.removeFirst()
+                let grown = state.topics
+                state.topics["orders"]?[0].batches.removeLast()
+                state.topics["orders"]?[0].nextOffset = 2
+                // The groups are copied when the reading has stopped.
+                state.mischief = { [unowned state] api, _ in
+                    if api == .listGroups, state.requests[.fetch] != nil { state.topics = grown }
+                    return .none
+                }
+            }
+            var loop = try await two.mirror(groups: true)
+            try await loop.run()
+            #expect(await two.here.values("orders") == ["other", "new"])
+            #expect(two.count("warning") == 0)
         }
-        let lines = Lines()
-        var loop = try await MirrorLoop.ofAll(from: source, to: target, groups: true)
-        loop.say = { line in lines.all.withLock { $0.append(line) } }
-        try await loop.run()
-        #expect(await here.values("orders") == ["other", "new"])
-        #expect(lines.count("warning") == 0)
-        for client in [source, target] { await client.close() }
-        for broker in [there, here] { await broker.stop() }
     }
 
     @Test func `records that are sent again after a refusal are counted once`() async throws {
-        let (there, source) = try await ClusterClientTests.setUp(partitions: 2)
-        let (here, target) = try await ClusterClientTests.setUp(partitions: 2)
-        await there.with { state in
-            state.clusterID = "other"
-            state.range = { $0 == .listDelayedMessages ? nil : KafkaVersions.advertised($0) }
-        }
-        try await ClusterClientTests.send(["a", "b"], over: source)
-        await here.with { state in
-            // The first request notes the positions.
-            state.mischief = { api, number in
-                api == .produce && number == 2 ? .refuse(.invalidRecord) : .none
+        try await TwoClusters.run { two in
+            try await ClusterClientTests.send(["a", "b"], over: two.source)
+            await two.here.with { state in
+                // The first request notes the positions.
+                state.mischief = { api, number in
+                    api == .produce && number == 2 ? .refuse(.invalidRecord) : .none
+                }
             }
+            var loop = try await two.mirror()
+            try await loop.run()
+            #expect(two.count("it tries once more") == 1)
+            #expect(two.count("copied 2 records") == 1)
         }
-        let lines = Lines()
-        var loop = try await MirrorLoop.ofAll(from: source, to: target)
-        loop.pauses.retry = .milliseconds(20)
-        loop.say = { line in lines.all.withLock { $0.append(line) } }
-        try await loop.run()
-        #expect(lines.count("it tries once more") == 1)
-        #expect(lines.count("copied 2 records") == 1)
-        for client in [source, target] { await client.close() }
-        for broker in [there, here] { await broker.stop() }
     }
 
     @Test func `a mirror that is to end does not wait for a topic that is hidden now`() async throws
@@ -225,7 +189,7 @@ extension MirrorLoop {
             let second = Task {
                 var loop = try await MirrorLoop.ofAll(from: source, to: target, ends: false)
                 loop.pauses.retry = .milliseconds(20)
-                loop.say = { line in lines.all.withLock { $0.append(line) } }
+                loop.say = { lines.add($0) }
                 try await loop.run()
             }
             try await wait { lines.count("everything is copied") >= 2 }
@@ -241,94 +205,60 @@ extension MirrorLoop {
     }
 
     @Test func `a mirror that comes back goes on where the other one is`() async throws {
-        let (there, source) = try await ClusterClientTests.setUp(partitions: 2)
-        let (here, target) = try await ClusterClientTests.setUp(partitions: 2)
-        await there.with { state in
-            state.clusterID = "other"
-            state.range = { $0 == .listDelayedMessages ? nil : KafkaVersions.advertised($0) }
+        try await TwoClusters.run { two in
+            try await ClusterClientTests.send(["a"], over: two.source)
+            var frozen = try await two.mirror()
+            try await frozen.run()
+            for value in ["b", "c"] { try await ClusterClientTests.send([value], over: two.source) }
+            var second = try await two.mirror()
+            try await second.run()
+            // Compaction has been faster here than there.
+            await two.here.with { state in _ = state.topics["orders"]?[0].batches.remove(at: 1) }
+            try await frozen.run()
+            #expect(await two.here.values("orders") == ["a", "c"])
         }
-        await here.with { $0.otherIDs[PositionTopic.name] = UniqueID(high: 7, low: 1) }
-        try await ClusterClientTests.send(["a"], over: source)
-        var frozen = try await MirrorLoop.ofAll(from: source, to: target)
-        frozen.say = { _ in }
-        try await frozen.run()
-        for value in ["b", "c"] { try await ClusterClientTests.send([value], over: source) }
-        var second = try await MirrorLoop.ofAll(from: source, to: target)
-        second.say = { _ in }
-        try await second.run()
-        // Compaction has been faster here than there.
-        await here.with { state in _ = state.topics["orders"]?[0].batches.remove(at: 1) }
-        try await frozen.run()
-        #expect(await here.values("orders") == ["a", "c"])
-        for client in [source, target] { await client.close() }
-        for broker in [there, here] { await broker.stop() }
     }
 
     @Test func `a mirror that is to end does not try for ever against another one`() async throws {
-        let (there, source) = try await ClusterClientTests.setUp(partitions: 2)
-        let (here, target) = try await ClusterClientTests.setUp(partitions: 2)
-        try await ClusterClientTests.send(["a", "b"], over: source)
-        await there.with { state in
-            state.clusterID = "other"
-            state.range = { $0 == .listDelayedMessages ? nil : KafkaVersions.advertised($0) }
-        }
-        await here.with { state in
-            state.otherIDs[PositionTopic.name] = UniqueID(high: 7, low: 1)
-            // Each session notes its positions first, and then sends the one batch.
-            state.mischief = { api, number in
-                api == .produce && number % 2 == 0 ? .refuse(.producerFenced) : .none
+        try await TwoClusters.run { two in
+            try await ClusterClientTests.send(["a", "b"], over: two.source)
+            await two.here.with { state in
+                // Each session notes its positions first, and then sends the one batch.
+                state.mischief = { api, number in
+                    api == .produce && number % 2 == 0 ? .refuse(.producerFenced) : .none
+                }
             }
+            var loop = try await two.mirror()
+            let failure = await #expect(throws: ToolFailure.self) { try await loop.run() }
+            #expect(failure?.message == "another mirror seems to copy 'orders', too")
         }
-        var loop = try await MirrorLoop.ofAll(from: source, to: target)
-        loop.pauses.retry = .milliseconds(20)
-        loop.say = { _ in }
-        let failure = await #expect(throws: ToolFailure.self) { try await loop.run() }
-        #expect(failure?.message == "another mirror seems to copy 'orders', too")
-        for client in [source, target] { await client.close() }
-        for broker in [there, here] { await broker.stop() }
     }
 
     @Test func `a mirror that is to end fails if others wrote to the copy`() async throws {
-        let (there, source) = try await ClusterClientTests.setUp(partitions: 2)
-        let (here, target) = try await ClusterClientTests.setUp(partitions: 2)
-        try await ClusterClientTests.send(["a", "b"], over: source)
-        await there.with { state in
-            state.clusterID = "other"
-            state.range = { $0 == .listDelayedMessages ? nil : KafkaVersions.advertised($0) }
-        }
-        await here.with { state in
-            state.otherIDs[PositionTopic.name] = UniqueID(high: 7, low: 1)
-            state.mischief = { [unowned state] api, _ in
-                if api == .produce { state.topics["orders"]?[0].nextOffset += 1 }
-                return .none
+        try await TwoClusters.run { two in
+            try await ClusterClientTests.send(["a", "b"], over: two.source)
+            await two.here.with { state in
+                state.mischief = { [unowned state] api, _ in
+                    if api == .produce { state.topics["orders"]?[0].nextOffset += 1 }
+                    return .none
+                }
             }
+            var loop = try await two.mirror()
+            let failure = await #expect(throws: ToolFailure.self) { try await loop.run() }
+            #expect(failure?.message == "somebody else has written to orders meanwhile")
         }
-        var loop = try await MirrorLoop.ofAll(from: source, to: target, groups: false, ends: true)
-        loop.say = { _ in }
-        let failure = await #expect(throws: ToolFailure.self) { try await loop.run() }
-        #expect(failure?.message == "somebody else has written to orders meanwhile")
-        for client in [source, target] { await client.close() }
-        for broker in [there, here] { await broker.stop() }
     }
 
     @Test func `a mirror ends if another one has been faster`() async throws {
-        let (there, source) = try await ClusterClientTests.setUp(partitions: 2)
-        let (here, target) = try await ClusterClientTests.setUp(partitions: 2)
-        try await ClusterClientTests.send(["a", "b"], over: source)
-        await there.with { state in
-            state.clusterID = "other"
-            state.range = { $0 == .listDelayedMessages ? nil : KafkaVersions.advertised($0) }
+        try await TwoClusters.run { two in
+            try await ClusterClientTests.send(["a", "b"], over: two.source)
+            var slow = try await two.mirror()
+            var fast = try await two.mirror()
+            try await fast.run()
+            let failure = await #expect(throws: ToolFailure.self) { try await slow.run() }
+            #expect(failure?.message == "another mirror has begun to copy 'orders' meanwhile")
+            #expect(await two.here.values("orders") == ["a", "b"])
         }
-        await here.with { $0.otherIDs[PositionTopic.name] = UniqueID(high: 7, low: 1) }
-        var slow = try await MirrorLoop.ofAll(from: source, to: target)
-        var fast = try await MirrorLoop.ofAll(from: source, to: target)
-        (slow.say, fast.say) = ({ _ in }, { _ in })
-        try await fast.run()
-        let failure = await #expect(throws: ToolFailure.self) { try await slow.run() }
-        #expect(failure?.message == "another mirror has begun to copy 'orders' meanwhile")
-        #expect(await here.values("orders") == ["a", "b"])
-        for client in [source, target] { await client.close() }
-        for broker in [there, here] { await broker.stop() }
     }
 
     @Test func `a mirror goes on after the topic of its positions was deleted`() async throws {
