@@ -41,6 +41,8 @@ final class FakeBroker: Sendable {
         var clusterID = "fake"
         /// What it says of the controllers; with nil it closes the connection at that question.
         var lacksControllers: Bool?
+        /// The release that it tells with that answer; Kafka tells none.
+        var release = ""
         /// The version of its metadata.
         var metadataVersion: Int64 = -1
         /// What the controller leader says of its changes; nil if the user may not ask.

@@ -37,6 +37,7 @@ extension FakeConnection {
             guard let lacks = state.lacksControllers else { throw KafkaCodecError.truncated }
             var response = DescribeClusterResponse()
             response.lacksControllers = lacks
+            response.release = state.release
             response.clusterAuthorizedOperations = state.changes == nil ? 0 : .max
             response.brokers = state.clusterBrokers.map { id, address in
                 var broker = DescribeClusterResponse.DescribeClusterBroker()

@@ -249,8 +249,12 @@ extension MirrorLoop {
         }
     }
 
-    @Test func `a mirror ends if another one has been faster`() async throws {
+    @Test(arguments: ["", "0.9.60", "0.10.53"])
+    func `a mirror ends if another one has begun first and both would write`(
+        release: String
+    ) async throws {
         try await TwoClusters.run { two in
+            await two.here.with { ($0.lacksControllers, $0.release) = (false, release) }
             try await ClusterClientTests.send(["a", "b"], over: two.source)
             var slow = try await two.mirror()
             var fast = try await two.mirror()
@@ -258,6 +262,23 @@ extension MirrorLoop {
             let failure = await #expect(throws: ToolFailure.self) { try await slow.run() }
             #expect(failure?.message == "another mirror has begun to copy 'orders' meanwhile")
             #expect(await two.here.values("orders") == ["a", "b"])
+        }
+    }
+
+    @Test(arguments: ["0.10.54", "0.11.0"])
+    func `a mirror goes on with partitions that another one has begun`(
+        release: String
+    ) async throws {
+        try await TwoClusters.run { two in
+            await two.here.with { ($0.lacksControllers, $0.release) = (false, release) }
+            try await ClusterClientTests.send(["a", "b"], over: two.source)
+            var frozen = try await two.mirror()
+            var second = try await two.mirror()
+            try await second.run()
+            try await ClusterClientTests.send(["c"], over: two.source)
+            try await frozen.run()
+            #expect(await two.here.values("orders") == ["a", "b", "c"])
+            #expect(two.count("warning") == 0)
         }
     }
 

@@ -316,53 +316,17 @@ struct MirrorLoop {
     private mutating func planBehindOthers(
         _ found: MirroredTopics.Found
     ) async throws -> [PartitionName: CopyStart] {
-        let own = try await plan(found)
-        let further = try await notes.positions(beyond: positions, own, found)
-        guard !further.isEmpty else { return own }
-        positions.merge(further) { $1 }
-        return try await plan(found)
-    }
-
-    private func plan(
-        _ found: MirroredTopics.Found
-    ) async throws -> [PartitionName: CopyStart] {
-        let starts = try await source.everyOffset(of: found.partitions, at: .earliest)
-        let ends = try await source.ends(of: found.partitions)
-        let reused = try await source.reusedOffsets(before: positions.mapValues(\.mark), ends: ends)
-        let copyStarts = try await target.everyOffset(of: found.partitions, at: .earliest)
-        let copyEnds = try await settledEnds(of: found.partitions)
-        var plan: [PartitionName: CopyStart] = [:]
-        for name in found.partitions {
-            let (first, copyFirst) = (starts[name] ?? 0, copyStarts[name] ?? 0)
-            plan[name] = CopyStart(
-                after: positions[name],
-                topics: found.ids(of: name.topic),
-                source: first..<max(first, ends[name]?.offset ?? 0),
-                target: copyFirst..<max(copyFirst, copyEnds[name] ?? 0),
-                epoch: ends[name]?.epoch,
-                reused: reused[name]
-            )
+        var plan = try await source.plan(found, to: target, after: positions)
+        var further = try await notes.positions(beyond: positions, plan, found)
+        // Each round gives more partitions a position, so this ends.
+        while true {
+            further.merge(try await notes.positions(besides: positions, plan, found)) { $1 }
+            guard !further.isEmpty else { return plan }
+            positions.merge(further) { $1 }
+            further = [:]
+            plan = try await source.plan(found, to: target, after: positions)
         }
-        return plan
     }
-
-    /// Where the copies end, once nothing comes any more that a mirror sent before it was killed.
-    private func settledEnds(
-        of partitions: [PartitionName]
-    ) async throws -> [PartitionName: Int64] {
-        var ends = try await target.everyOffset(of: partitions, at: .latest)
-        guard partitions.contains(where: { positions[$0] != nil }) else { return ends }
-        for _ in 0..<Self.settlingLooksMax {
-            try await Task.sleep(for: .milliseconds(300))
-            let again = try await target.everyOffset(of: partitions, at: .latest)
-            if again == ends { break }
-            ends = again
-        }
-        return ends
-    }
-
-    /// After so many looks somebody else writes there.
-    private static let settlingLooksMax = 10
 
     /// Looks after a session; gives what there is to copy now, or nil when everything is copied.
     private mutating func follow(

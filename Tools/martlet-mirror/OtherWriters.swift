@@ -89,6 +89,24 @@ extension PositionTopic {
         }
     }
 
+    /// The positions of partitions that another mirror has begun, and this one has not.
+    ///
+    /// There are none unless the brokers keep the two mirrors apart. Else both would go on to write
+    /// each record, and it is better that this one ends.
+    func positions(
+        besides own: [PartitionName: CopyPosition],
+        _ plan: [PartitionName: CopyStart],
+        _ found: MirroredTopics.Found
+    ) async throws -> [PartitionName: CopyPosition] {
+        let written = plan.filter { own[$0.key] == nil && $0.value.tail.upperBound > 0 }
+        guard !written.isEmpty else { return [:] }
+        let begun = try await load(needsWriter: true).positions.filter { name, other in
+            written[name] != nil && other.topics == found.ids(of: name.topic) && other.target >= 0
+        }
+        guard !begun.isEmpty, try await client.checksCopyClaims() else { return [:] }
+        return begun
+    }
+
     /// Fails if the records that copies have already are those of a mirror that has just begun.
     ///
     /// A mirror notes a position before it writes. So whoever sees its records sees that note, too.

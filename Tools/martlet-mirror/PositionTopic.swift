@@ -15,7 +15,8 @@ struct PositionTopic {
     private static let partition = PartitionName(name, 0)
     private static let overridesKey = "overrides"
 
-    private let client: ClusterClient
+    /// Asks the cluster here.
+    let client: ClusterClient
     /// The source, since a cluster may have several mirrors.
     let sourceID: String
     /// The id of the topic that has this mirror's notes; zero if it is not known.
@@ -99,8 +100,10 @@ struct PositionTopic {
     /// Positions that this mirror has noted itself are left out: one that was frozen notes an old
     /// position when it wakes up, which would hide the newer one of another mirror.
     ///
-    /// - Parameter offset: where to begin; `end` is where a later call can go on.
-    func load(from offset: Int64 = 0) async throws -> (
+    /// - Parameters:
+    ///   - offset: where to begin; `end` is where a later call can go on.
+    ///   - needsWriter: leaves out the positions of mirrors before 0.10.54, which make no claims.
+    func load(from offset: Int64 = 0, needsWriter: Bool = false) async throws -> (
         positions: [PartitionName: CopyPosition], overrides: Overrides, others: [CopyPosition],
         end: Int64
     ) {
@@ -125,6 +128,7 @@ struct PositionTopic {
                 let position = try? Self.decode(CopyPosition.self, from: value, about: key)
                 if let position { others.append(position) }
             } else if let partition = Int32(parts[2]) {
+                if needsWriter, !value.starts(with: Self.writerField.utf8) { continue }
                 let name = PartitionName(parts[1], partition)
                 var position = try Self.decode(CopyPosition.self, from: value, about: "\(name)")
                 position.time = position.time ?? record.timestamp
@@ -137,7 +141,8 @@ struct PositionTopic {
     }
 
     /// How the value of each position begins that this mirror notes; readers skip the field.
-    private var ownStart: [UInt8] { Array("{\"writer\":\(writer),".utf8) }
+    private var ownStart: [UInt8] { Array("\(Self.writerField)\(writer),".utf8) }
+    private static let writerField = "{\"writer\":"
 
     private static func decode<Value: Decodable>(
         _ type: Value.Type,
