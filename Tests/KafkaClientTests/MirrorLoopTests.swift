@@ -230,7 +230,29 @@ extension MirrorLoop {
             }
             var loop = try await two.mirror()
             let failure = await #expect(throws: ToolFailure.self) { try await loop.run() }
-            #expect(failure?.message == "another mirror seems to copy 'orders', too")
+            #expect(
+                failure?.message == "records for 'orders' are refused, since others write to it"
+            )
+        }
+    }
+
+    @Test func `a refusal by a new leader is not blamed on a second mirror`() async throws {
+        try await TwoClusters.run { two in
+            try await ClusterClientTests.send(["a"], over: two.source)
+            // The notes of an earlier mirror do not count.
+            var earlier = try await two.mirror()
+            try await earlier.run()
+            try await ClusterClientTests.send(["b"], over: two.source)
+            await two.here.with { state in
+                let next = state.requests[.produce, default: 0] + 1
+                state.mischief = { api, number in
+                    api == .produce && number == next ? .refuse(.producerFenced) : .none
+                }
+            }
+            var loop = try await two.mirror()
+            try await loop.run()
+            #expect(await two.here.values("orders") == ["a", "b"])
+            #expect(two.count("it compares them") == 1 && two.count("warning") == 0)
         }
     }
 

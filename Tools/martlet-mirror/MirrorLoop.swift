@@ -141,7 +141,11 @@ struct MirrorLoop {
 
     private mutating func handle(_ failure: CopySession.Failure) throws(ToolFailure) {
         if let partition = failure.overtaken {
-            let line = try otherWriters.noteOvertaken(at: partition, endsWhenCopied: endsWhenCopied)
+            let line = try otherWriters.noteRefusal(
+                at: partition,
+                readEnd: notes.readEnd,
+                endsWhenCopied: endsWhenCopied
+            )
             if let line { say(line) }
             return
         }
@@ -442,6 +446,7 @@ struct MirrorLoop {
         _ session: CopySession,
         _ found: MirroredTopics.Found
     ) async throws {
+        if let line = await otherWriters.secondMirror(in: notes) { say(line) }
         let all = session.progress
         otherWriters.warnings(all).forEach(say)
         // The gaps are reported first: a run that begins behind this note does not meet them again.

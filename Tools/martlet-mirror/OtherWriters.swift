@@ -4,33 +4,66 @@ import ToolSupport
 /// Finds copies to which somebody else writes while the mirror does.
 struct OtherWriters {
     private var toldTopics: Set<String> = []
-    private var overtakenCount = 0
-    private var lastOvertakenWord: ContinuousClock.Instant?
+    private var refusalCount = 0
+    /// When it was last said that records were refused, and that there is a second mirror.
+    private var lastRefusalWord: ContinuousClock.Instant?
+    private var lastMirrorWord: ContinuousClock.Instant?
+    /// The partitions with refusals, for which notes of another mirror are looked for.
+    private var suspects: Set<PartitionName> = []
+    /// How many such looks are left, and where the next one begins in the topic of positions.
+    private var looksLeft = 0
+    private var lookStart: Int64 = 0
 
-    /// A mirror that is to end gives up when it is overtaken so often: it might never get its turn.
-    private static let overtakenMax = 3
+    /// A mirror that is to end gives up when it is refused so often: it might never get its turn.
+    private static let refusalsMax = 3
+    /// The other mirror notes its records only after a while.
+    private static let looksMax = 5
 
-    /// Notes that a leader has refused a batch for another mirror's; gives a warning once a minute.
+    /// Notes that a leader has refused a batch because of its claim; gives a line once a minute.
     ///
     /// This mirror goes on, since the other one may be the one that is about to be stopped. It may
     /// also be none: a late batch of a killed mirror, or a new leader, can cause the same refusal.
-    mutating func noteOvertaken(
+    ///
+    /// - Parameter readEnd: how far this mirror has taken the notes of others into account.
+    mutating func noteRefusal(
         at partition: PartitionName,
+        readEnd: Int64,
         endsWhenCopied: Bool
     ) throws(ToolFailure) -> String? {
-        overtakenCount += 1
-        if endsWhenCopied, overtakenCount >= Self.overtakenMax {
+        refusalCount += 1
+        if endsWhenCopied, refusalCount >= Self.refusalsMax {
             throw ToolFailure(
                 .refused,
-                "another mirror seems to copy '\(printable(partition.topic))', too",
-                advice: "Run one mirror for each topic. If the other one has ended, run this again."
+                "records for '\(printable(partition.topic))' are refused, since others write to it",
+                advice: "Stop a second mirror, or the producers here. Then run this again."
             )
         }
-        if let last = lastOvertakenWord, last.duration(to: .now) < .seconds(60) { return nil }
-        lastOvertakenWord = .now
+        if looksLeft == 0 { (suspects, lookStart) = ([], readEnd) }
+        suspects.insert(partition)
+        looksLeft = Self.isDue(after: lastMirrorWord) ? Self.looksMax : 0
+        guard Self.isDue(after: lastRefusalWord) else { return nil }
+        lastRefusalWord = .now
         return """
-            martlet mirror: warning: a second mirror seems to copy \(partition), too. This one \
-            goes on behind what is here already. Two mirrors hold each other up: stop one of them
+            martlet mirror: \(partition) has records here that this mirror has not seen: it \
+            compares them with those there, and goes on
+            """
+    }
+
+    private static func isDue(after last: ContinuousClock.Instant?) -> Bool {
+        last.map { $0.duration(to: .now) >= .seconds(60) } ?? true
+    }
+
+    /// A warning if another mirror has noted a position for a partition that had a refusal.
+    mutating func secondMirror(in notes: PositionTopic) async -> String? {
+        guard looksLeft > 0 else { return nil }
+        looksLeft -= 1
+        guard let news = try? await notes.load(from: lookStart) else { return nil }
+        lookStart = news.end
+        guard let name = suspects.first(where: { news.positions[$0] != nil }) else { return nil }
+        (looksLeft, lastMirrorWord) = (0, .now)
+        return """
+            martlet mirror: warning: a second mirror copies \(name), too. This one goes on behind \
+            what is here already. Two mirrors hold each other up: stop one of them
             """
     }
 
