@@ -18,7 +18,8 @@ extension ClusterClient {
         do {
             try await read(ranges) { batch in
                 let records = try batch.records()
-                tails.withLock { $0[batch.partition, default: CopiedTail()].add(records) }
+                let range = ranges[batch.partition] ?? 0..<0
+                tails.withLock { $0[batch.partition, default: CopiedTail(of: range)].add(records) }
             }
         } catch let error as KafkaClientError {
             guard case .refused(.topicAuthorizationFailed, _) = error else { throw error }

@@ -70,6 +70,8 @@ final class CopySession: Sendable {
     var isWriting: Bool { copying.isWriting }
     /// How many records were in the copy already, behind the positions at the start.
     var foundCount: Int { copying.foundCount }
+    /// The partitions that have got records which they had already.
+    var doubled: Set<PartitionName> { copying.doubled }
     /// How far each partition is.
     var progress: [PartitionName: CopyProgress] { copying.progress }
     /// How many records there wait to be copied, as far as brokers have told.
@@ -167,6 +169,9 @@ private final class Copying: Sendable {
     var recordCount: Int { state.withLock { $0.recordCount } }
     var isWriting: Bool { state.withLock { $0.bytesInFlight > 0 } }
     var foundCount: Int { state.withLock { $0.partitions.values.reduce(0) { $0 + $1.foundCount } } }
+    var doubled: Set<PartitionName> {
+        state.withLock { Set($0.partitions.lazy.filter(\.value.tail.hasDoubles).map(\.key)) }
+    }
     var progress: [PartitionName: CopyProgress] {
         state.withLock { $0.partitions.mapValues(\.progress) }
     }
@@ -226,6 +231,10 @@ private final class Copying: Sendable {
             else { return [] }
             defer { state.partitions[batch.partition] = partition }
             partition.sourceEnd = batch.highWatermark
+            // A recovery there gives the same offsets to other records, in a new epoch.
+            if batch.hasRecords, batch.epoch > partition.progress.epoch ?? .max {
+                partition.tail.stopPassingOver()
+            }
             partition.progress.epoch = partition.progress.epoch.map { max($0, batch.epoch) }
             partition.progress.read(batch, now: Terminal.wallClockMilliseconds)
             let from = try Self.passOver(&partition, batch)
@@ -253,10 +262,19 @@ private final class Copying: Sendable {
         _ partition: inout Partition,
         _ batch: FetchedBatch
     ) throws(KafkaClientError) -> Int64 {
-        guard !partition.tail.isEmpty else { return 0 }
+        guard !partition.tail.isEmpty else {
+            if partition.tail.looksForDoubles {
+                partition.tail.noteCopied(try batch.records()[...])
+            }
+            return 0
+        }
         defer { if partition.tail.isEmpty { partition.progress.begin(at: partition.end) } }
-        for record in try batch.records() {
-            guard let place = partition.tail.find(record) else { return record.offset }
+        let records = try batch.records()
+        for (index, record) in records.enumerated() {
+            guard let place = partition.tail.find(record) else {
+                partition.tail.noteCopied(records[index...])
+                return record.offset
+            }
             partition.progress.found(record.offset, at: place)
             partition.foundCount += 1
         }

@@ -40,10 +40,11 @@ struct Mirror: ToolCommand {
             How far it is, a mirror notes in the topic martlet-mirror-positions here. It may be \
             stopped or killed at any time and goes on when it is started again: nothing is \
             lost. Nothing is copied twice either, unless this cluster fails at the same moment, \
-            somebody deletes that topic, or compaction or retention here deletes some of the \
-            last records before the next start. Run one mirror for each topic: a second one on \
-            the same machine is refused. Mirrors on two machines hold each other up, and warn. \
-            They copy records twice if one of them or a broker here is Martlet 0.10.53 or \
+            somebody deletes that topic, or one of the last records is gone here at the next \
+            start without a newer copied one of its key. If the mirror then finds that records \
+            come twice, it warns, and --exit ends with 1. Run one mirror for each topic: a second \
+            one on the same machine is refused. Mirrors on two machines hold each other up, and \
+            warn. They copy records twice if one of them or a broker here is Martlet 0.10.53 or \
             older, or if this cluster is Kafka. Let \
             nobody else write to the copies before it has ended: the mirror warns of records that \
             come between its own, and --exit then ends with 1. Records that a topic has here \

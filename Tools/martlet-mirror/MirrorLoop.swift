@@ -26,6 +26,7 @@ struct MirrorLoop {
     private var failedAt: [PartitionName: Int64] = [:]
     private var tombstones = MissedTombstones()
     private var otherWriters = OtherWriters()
+    private var doubled = DoubledRecords()
     private var copiedRecords = 0
     /// Whether a session has failed: the next one may find records that it wrote unconfirmed.
     private var hasFailed = false
@@ -122,6 +123,7 @@ struct MirrorLoop {
         )
         guard lacking.isEmpty else { throw ToolFailure(.refused, notCopied) }
         try otherWriters.requireNone()
+        try doubled.requireNone()
     }
 
     /// The topics, settings and offsets of groups that are wanted, and not copied now.
@@ -236,6 +238,7 @@ struct MirrorLoop {
                 positions[name] = CopyPosition(progress, topics: found.ids(of: name.topic))
             }
             tombstones.add(session.progress)
+            doubled.warnings(session.doubled).forEach(say)
             // It is unknown which positions were saved.
             noted = [:]
             if let failure = session.failure { throw failure }
@@ -300,7 +303,13 @@ struct MirrorLoop {
                     + "come behind them, with other offsets"
             )
         }
-        let tails = try await target.tails(plan.mapValues(\.tail))
+        let tails = try await source.passingOverCompacted(
+            target.tails(plan.mapValues(\.tail)),
+            in: target,
+            plan,
+            after: positions,
+            ids: found.sourceIDs
+        )
         let ids = found.targetIDs
         let sizes = try? await target.values(of: "max.message.bytes", ofTopics: Array(ids.keys))
         let limits = (sizes ?? [:]).compactMapValues { Int($0) }
@@ -449,6 +458,7 @@ struct MirrorLoop {
         if let line = await otherWriters.secondMirror(in: notes) { say(line) }
         let all = session.progress
         otherWriters.warnings(all).forEach(say)
+        doubled.warnings(session.doubled).forEach(say)
         // The gaps are reported first: a run that begins behind this note does not meet them again.
         tombstones.add(all)
         try await tombstones.tell(asking: source)
