@@ -87,10 +87,9 @@ extension SegmentReader {
         in gap: RowGap,
         _ span: GroupView.Span
     ) -> BatchPayload? {
-        guard let batch = batch(at: position, in: span), batch.baseOffset == offset,
-            batch.offsetCount > 0, gap.epochs.contains(batch.leaderEpoch)
+        guard let batch = batch(at: position, in: span), gap.isSound(batch, at: offset)
         else { return nil }
-        return batch.hasRightChecksum ? batch : nil
+        return batch
     }
 
     /// Where a damaged batch ends: as its header says if what follows agrees, or where the next
@@ -145,6 +144,8 @@ extension SegmentReader {
     }
 
     /// The first sound batch behind a damaged one, and its offset.
+    ///
+    /// After too many wrong batches it gives the last one, which then counts as a second damage.
     private func nextBatch(
         behind position: UInt64,
         _ offset: Offset,
@@ -156,13 +157,15 @@ extension SegmentReader {
             let bytes = try? file.read(Self.searchBytesMax, at: start),
             bytes.count > RecordBatchHeader.size
         else { return nil }
+        var effort = SearchEffort()
         for place in 0..<bytes.count - RecordBatchHeader.size where bytes[place + 16] == 2 {
             let word = bytes.withUnsafeBytes {
                 Int64(bigEndian: $0.loadUnaligned(fromByteOffset: place, as: Int64.self))
             }
             guard word > offset.rawValue, word < gap.nextOffset.rawValue else { continue }
             let found = start + UInt64(place)
-            if soundBatch(at: found, Offset(word), in: gap, span) != nil {
+            guard let candidate = batch(at: found, in: span) else { continue }
+            if gap.isSound(candidate, at: Offset(word)) || effort.isSpent(after: candidate) {
                 return (found, Offset(word))
             }
         }
@@ -196,6 +199,12 @@ extension RowGap {
     /// The terms that its batches may have.
     fileprivate var epochs: ClosedRange<Int32> {
         before.term.leaderEpoch...max(before.term, term).leaderEpoch
+    }
+
+    /// Whether a batch has an offset, one of these terms, and the right checksum.
+    fileprivate func isSound(_ batch: BatchPayload, at offset: Offset) -> Bool {
+        batch.baseOffset == offset && batch.offsetCount > 0 && epochs.contains(batch.leaderEpoch)
+            && batch.hasRightChecksum
     }
 
     /// Where the batches end behind the gap, if that is known.

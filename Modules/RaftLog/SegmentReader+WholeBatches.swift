@@ -3,6 +3,23 @@ import Model
 import Raft
 import RecordBatch
 
+/// Limits the reading of a search that takes each byte for the possible beginning of a batch.
+///
+/// The value of one record can hold thousands of headers, each of which claims a long batch.
+struct SearchEffort {
+    /// So many batches are checked at most; fewer if they are long.
+    static let triesMax = 4_096
+    private static let tryBytesMin = 64 << 10
+
+    private var bytes = 0
+
+    /// Counts a batch that was read in vain; true if the search has to end.
+    mutating func isSpent(after batch: BatchPayload) -> Bool {
+        bytes += max(batch.count, Self.tryBytesMin)
+        return bytes >= Self.triesMax * Self.tryBytesMin
+    }
+}
+
 /// Finds batches by their own checksums, where no row tells their places.
 extension SegmentReader {
     /// So many bytes are searched at once.
@@ -35,6 +52,7 @@ extension SegmentReader {
     ///
     /// Every byte may be its first one: behind a damaged header nothing tells where it begins.
     /// A refused read ends the search as if there were none, so call this `strictly`.
+    /// After too many wrong batches it gives the place of the last one: a whole one may follow.
     ///
     /// - Parameter offsets: where its first offset must lie.
     func firstWholeBatch(
@@ -44,7 +62,7 @@ extension SegmentReader {
         in span: GroupView.Span
     ) -> UInt64? {
         let log = source(span, "log")
-        var position = start
+        var (position, effort) = (start, SearchEffort())
         while position < end, let file = try? log.open() {
             let count = min(Self.searchStepBytes, Int(clamping: end - position))
             file.forgetCached(count, at: position)
@@ -60,7 +78,8 @@ extension SegmentReader {
                     UInt64(header.batchSize) <= end - first
                 else { continue }
                 file.forgetCached(header.batchSize, at: first)
-                if batch(at: first, in: span)?.hasRightChecksum == true { return first }
+                guard let found = batch(at: first, in: span) else { continue }
+                if found.hasRightChecksum || effort.isSpent(after: found) { return first }
             }
             position += UInt64(places.count)
         }

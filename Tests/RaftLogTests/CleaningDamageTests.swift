@@ -144,6 +144,24 @@ import Testing
         #expect(found == UInt64(place))
     }
 
+    @Test(arguments: [true, false])
+    func `a search among false headers ends, and rules out no whole batch`(areMany: Bool) throws {
+        let harness = try CleaningTests.fill()
+        let store = try #require(harness.directory.writer.store(of: 1001))
+        let path = SegmentPath.of(store.directory, 1, "log")
+        var header = [UInt8](repeating: 0, count: RecordBatchHeader.size)
+        // The length and the magic byte.
+        header[11] = UInt8(RecordBatchHeader.size - 12)
+        header[16] = 2
+        let count = areMany ? SearchEffort.triesMax + 10 : 100
+        let bytes = Array([[UInt8]](repeating: header, count: count).joined())
+        #expect(harness.files.replaceContents(of: path, with: bytes))
+        let reader = harness.directory.segments(store)
+        let span = try #require(reader.view.spans.first)
+        let found = reader.firstWholeBatch(from: 0, to: .max, offsets: 0..<6, in: span)
+        #expect((found != nil) == areMany)
+    }
+
     @Test func `a damaged batch goes when all of its records are deleted`() throws {
         let harness = try CleaningTests.fill()
         let log = try #require(harness.groups[1001])
