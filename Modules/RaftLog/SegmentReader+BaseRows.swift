@@ -53,7 +53,8 @@ extension SegmentReader {
         let next = firstWholeBatch(from: start, to: end, offsets: offsets, in: span) ?? end
         // If nothing is damaged here, a wrong offset or term may have been taken for right.
         guard start < next else { return nil }
-        // A record may hold a batch, too. But from there no whole batches lead to the end.
+        // A record may hold a batch, too. Whole batches lead from there to the end only if it was
+        // made to end with the batch around it. Then only the counts below can show it.
         let tail = wholeRows(from: next, to: end, after: before, gap, span)
         guard tail.last?.logEnd ?? next == end else { return nil }
         let count = Int(clamping: gap.last - gap.before.index) - head.count - tail.count
