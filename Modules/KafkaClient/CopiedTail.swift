@@ -88,7 +88,7 @@ public struct CopiedTail: Sendable {
         return records[place].offset
     }
 
-    /// Notes records of the source that are copied since one was not found, and sets ``hasDoubles``.
+    /// Notes records of the source that are copied since one was not found; sets ``hasDoubles``.
     public mutating func noteCopied(_ batch: ArraySlice<FetchedRecord>) {
         for record in batch where looksForDoubles {
             doubtfulCount -= 1
