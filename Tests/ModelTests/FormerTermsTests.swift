@@ -1,10 +1,9 @@
-import Metadata
 import Model
 import Testing
 
 @Suite struct FormerTermsTests {
     @Test func `the highest term of a name is kept, but not that of a recovery`() throws {
-        let orders = try name("orders")
+        let orders = try #require(TopicName("orders"))
         var terms = FormerTerms()
         terms.note(0, of: orders)
         #expect(terms[orders] == nil)
@@ -13,7 +12,7 @@ import Testing
     }
 
     @Test func `only the last names are kept`() throws {
-        let names = try (0..<2 * FormerTerms.namesMin + 1).map { try name("t\($0)") }
+        let names = try (0..<2 * FormerTerms.namesMin + 1).map { try #require(TopicName("t\($0)")) }
         var terms = FormerTerms()
         for one in names { terms.note(5, of: one) }
         #expect(terms[names[0]] == nil)

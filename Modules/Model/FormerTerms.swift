@@ -1,5 +1,3 @@
-public import Model
-
 /// The last terms of deleted topics, so that a new topic of the same name can begin after them.
 ///
 /// librdkafka keeps leader epochs by the name of a topic, and believes no leader of an earlier one
