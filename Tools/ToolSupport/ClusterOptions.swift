@@ -26,7 +26,7 @@ public struct ClusterOptions: ParsableArguments {
     @Option(
         name: .customLong("timeout"),
         help: ArgumentHelp(
-            "How long to try: 30, and 5 while no broker answers.",
+            "How long to try: 30, 5 while no broker answers, 10 for a change without controllers.",
             valueName: "seconds"
         )
     )
