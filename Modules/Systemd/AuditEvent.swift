@@ -1,9 +1,11 @@
 /// The kinds of lines that belong to the audit: who did what, and who was not allowed to.
 public enum AuditEvent: Sendable {
-    /// Something was changed; every such line is written.
+    /// The cluster was changed; every such line is written.
     case change
     /// A client was refused, which it can bring about as often as it likes; see ``RefusalLimit``.
     case refusal
+    /// Offsets were changed or a transaction was ended; limited in the same way.
+    case progress
 
     /// The field that every line about a change of the metadata has: the version that it made.
     public static let changeField = "MARTLET_CHANGE"
@@ -15,6 +17,10 @@ public enum AuditEvent: Sendable {
         let id = field("MESSAGE_ID")
         if id == MessageID.loginRefused.description || id == MessageID.accessDenied.description {
             self = .refusal
+        } else if id == MessageID.offsetsChanged.description
+            || id == MessageID.transactionEndedByClient.description
+        {
+            self = .progress
         } else if id == MessageID.certificateTaken.description || field(Self.changeField) != nil {
             self = .change
         } else {

@@ -8,7 +8,7 @@ import Synchronization
 /// many as soon as it can. A flood of one event is cut, see ``EventLimit``.
 ///
 /// The lines of the audit (``AuditEvent``) have room of their own, so that no other line takes
-/// their place. Only those about refused clients are limited, see ``RefusalLimit``.
+/// their place. Only those that clients can repeat at will are limited, see ``RefusalLimit``.
 ///
 /// - Thread: any. Appending takes one short lock.
 /// - Invariant: entries come out in the order in which they went in.
@@ -46,7 +46,7 @@ public final class LogPipeline: Sendable {
         mutating func admits(_ entry: LogEntry, _ event: AuditEvent?) -> Bool {
             switch event {
             case .change: true
-            case .refusal: refusals.admits(entry, at: .now)
+            case .refusal, .progress: refusals.admits(entry, at: .now)
             case nil: limit.admits(entry, at: .now)
             }
         }

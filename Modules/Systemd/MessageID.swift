@@ -81,6 +81,10 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
     public static let loginRefused = MessageID("7bf0363672cc44cd89374f356d07ad2b")
     /// A client wanted something that it may not do.
     public static let accessDenied = MessageID("70837e3e2f434af4adf2fff551951191")
+    /// A client that is no member has set or deleted offsets of a group.
+    public static let offsetsChanged = MessageID("059e97b5a4db4027a22deec2744c702a")
+    /// A client has ended a transaction that another one had begun.
+    public static let transactionEndedByClient = MessageID("b67628309d6b433bb227ea189d447e2d")
     /// The Raft groups of a topic are being started.
     public static let raftGroupsStarting = MessageID("c915a14ea81744cea447f2e8aa04fce6")
     /// The Raft groups of a topic are being stopped.
@@ -174,7 +178,8 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
         clusterMismatch, featureLevelRaised, controllerElected, controllerNotAdded, controllerAdded,
         controllerRemoved, brokerOnline, brokerOffline, brokerStopped, brokerRefused, topicCreated,
         topicGrows, topicDeleted, topicAltered, settingChanged, quotaChanged, userChanged,
-        accessRulesChanged, loginRefused, accessDenied, raftGroupsStarting, raftGroupsStopping,
+        accessRulesChanged, loginRefused, accessDenied, offsetsChanged, transactionEndedByClient,
+        raftGroupsStarting, raftGroupsStopping,
         raftGroupStarted, raftGroupStopped, raftGroupKept, reassignmentStarted,
         reassignmentFinished, replicaReplaced, partitionRecovered, leaderElected, leaderLost,
         quorumLost, logTruncated, replicaSuspect, replicaOutgrown, logFileDamaged, entryDamaged,

@@ -99,6 +99,22 @@ private final class StuckSink: LogSink {
         #expect(sink.entries.last?.value(of: "MARTLET_PRINCIPAL") == "User:eve")
     }
 
+    @Test(arguments: [MessageID.offsetsChanged, MessageID.transactionEndedByClient])
+    func `lines about offsets and transactions belong to the audit, and are limited`(
+        event: MessageID
+    ) {
+        let entry = refusal("User:eve", at: "10.0.0.9", event)
+        let kind = AuditEvent { entry.value(of: $0) }
+        #expect(kind == .progress)
+        let sink = StuckSink()
+        sink.release()
+        let limit = RefusalLimit(linesMax: 2, window: .seconds(3600))
+        let pipeline = LogPipeline(sink: sink, level: .info, entriesMax: 100, refusals: limit)
+        for _ in 0..<5 { pipeline.append(entry) }
+        pipeline.close()
+        #expect(sink.entries.map { $0.value(of: "MARTLET_COUNT") } == [nil, nil, "3"])
+    }
+
     @Test func `who tries one name after the other is limited by the address`() {
         var limit = RefusalLimit(
             linesMax: 2,

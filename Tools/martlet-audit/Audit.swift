@@ -19,6 +19,8 @@ struct Audit: ToolCommand {
             journals and ends with 69. It reads this machine's journal, and by ssh those \
             of the cluster's other machines, unless journals are named. What is in a journal that \
             is not read looks as if it was missing. Times are this machine's.
+
+            Refusals, resets of offsets and aborts of transactions are only in the journals.
             """
     )
 

@@ -3,7 +3,7 @@ import Metadata
 public import Model
 import Systemd
 
-/// Says in the journal which clients were refused, for the audit.
+/// Says in the journal which clients were refused, and who has changed offsets or transactions.
 ///
 /// No log level hides these lines, and other lines do not take their place. A client that is
 /// refused again and again is logged a few times a minute, and then counted; the log pipeline does
@@ -11,7 +11,7 @@ import Systemd
 ///
 /// - Thread: any.
 public struct AuditLog: Sendable {
-    private let logger: Logger
+    let logger: Logger
 
     /// Writes through a daemon's logger.
     public init(_ logger: Logger) {

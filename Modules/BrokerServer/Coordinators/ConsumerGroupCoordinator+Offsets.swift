@@ -46,13 +46,11 @@ extension ConsumerGroupCoordinator {
         }
         switch partition(of: request.groupId) {
         case .success(let partition):
-            partition.commit(
-                request.groupId,
-                offsets,
-                by: committer,
-                in: transaction,
-                completion: respond
-            )
+            let tell = watch(offsets, of: request.groupId, by: committer, client, in: partition)
+            partition.commit(request.groupId, offsets, by: committer, in: transaction) { results in
+                tell?(results)
+                respond(results)
+            }
         case .failure(let error):
             respond(offsets.map { _ in error })
         }

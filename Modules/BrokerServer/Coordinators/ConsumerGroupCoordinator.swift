@@ -34,6 +34,9 @@ final class ConsumerGroupCoordinator {
             Void = { $2(nil) }
     /// How many requests are changing the offsets of each share group: nobody may join meanwhile.
     var shareOffsetChanges: [String: Int] = [:]
+    /// Which commits of clients that are no members the audit hears of.
+    var outsideCommits = OutsideCommits()
+    let audit: AuditLog
     /// The time between heartbeats that this event loop can afford for all of its members.
     private(set) var quickInterval = GroupTiming.quickInterval(forMembers: 0)
 
@@ -65,6 +68,7 @@ final class ConsumerGroupCoordinator {
         self.settings = settings
         self.surroundings = surroundings
         self.logger = logger
+        audit = AuditLog(logger)
         self.metrics = metrics
         nextOffsetsCheck = surroundings.clock().uptime + settings.offsetsCheckInterval
     }

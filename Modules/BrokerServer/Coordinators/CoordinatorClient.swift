@@ -1,3 +1,4 @@
+import Model
 import NIOCore
 
 /// Who sent a group request, and in which version of the API.
@@ -10,4 +11,6 @@ struct CoordinatorClient: Sendable {
     var clientHost: String
     /// Since when its connection is trusted: see `ConnectionTrust`.
     var trustedSince = NIODeadline.distantPast
+    /// Its user and address, for the audit.
+    var requester: Requester?
 }

@@ -150,6 +150,16 @@ enum ConsumerGroupHandlers {
         ask(body, of: body.groupId, broker, request) {
             $0.offsetDelete($1, $2, answer: $3)
         } then: { (response: OffsetDeleteResponse) in
+            let deleted = response.topics.flatMap { topic -> [String] in
+                let done = topic.partitions.filter { $0.errorCode == 0 }
+                return done.map { "\(topic.name)-\($0.partitionIndex)" }
+            }
+            broker.audit.offsetsDeleted(
+                deleted,
+                of: body.groupId,
+                operation: "OffsetDelete",
+                by: request.requester
+            )
             var response = response
             // The parts before this one may have deleted the last offsets, and with them the group.
             // If there was no such group, the first part has said so.
@@ -190,8 +200,9 @@ enum ConsumerGroupHandlers {
             }
             broker.ask(broker.shard(coordinating: id)) { broker, answer in
                 broker.shard.coordinator.deleteGroup(id, answer: answer)
-            } then: {
-                pending.settle(place, $0)
+            } then: { (code: Int16) in
+                if code == 0 { broker.audit.groupDeleted(id, by: request.requester) }
+                pending.settle(place, code)
             }
         }
         pending.started()
@@ -355,7 +366,8 @@ extension CoordinatorClient {
             apiVersion: request.version,
             clientID: request.clientID,
             clientHost: "/\(request.connection.peer)",
-            trustedSince: request.trustedSince
+            trustedSince: request.trustedSince,
+            requester: request.requester
         )
     }
 }

@@ -223,6 +223,8 @@ enum TransactionHandlers {
             }
         }
         let pending = PendingAnswers<KafkaError>(count: places.count) { errors in
+            let written = zip(places, errors).filter { $0.1 == .none }.map { $0.0 }
+            broker.audit.markersWritten(written, by: request.requester)
             answer(request, body, errors)
         }
         let mayEnd = request.allows(.alter, .cluster)
@@ -335,6 +337,12 @@ extension Broker {
             refuseTransactions(of: request.connection)
             return completion(.refused(TransactionRefusals.error))
         }
-        coordinate(asked, of: id, trustedSince: request.trustedSince, completion: completion)
+        coordinate(
+            asked,
+            of: id,
+            trustedSince: request.trustedSince,
+            requester: request.requester,
+            completion: completion
+        )
     }
 }

@@ -265,11 +265,31 @@ extension ShareOffsetHandlers {
                         response.responses[place.topic].partitions[place.partition].errorCode =
                             answer.errorCode
                     }
+                    tellAudit(of: questions, answers, in: group, request)
                     end()
                     answer()
                 }
             }
         }
+    }
+
+    /// Tells the audit of the offsets that were set.
+    private static func tellAudit(
+        of questions: [ShareOffsetQuestion],
+        _ answers: [ShareOffsetAnswer],
+        in group: String,
+        _ request: KafkaRequest
+    ) {
+        let broker = request.connection.broker
+        let details = zip(questions, answers).compactMap { question, answer -> String? in
+            guard answer.errorCode == 0, let offset = question.offset,
+                let place = broker.metadata.cluster.partition(question.group),
+                let topic = broker.metadata.topic(place.topicID)
+            else { return nil }
+            return "\(topic.name.text)-\(place.info.partition.rawValue) to \(offset)"
+        }
+        let operation = "AlterShareGroupOffsets"
+        broker.audit.offsetsSet(details, of: group, operation: operation, by: request.requester)
     }
 
     static func delete(
@@ -309,12 +329,18 @@ extension ShareOffsetHandlers {
                     for (one, error) in zip(known, errors) {
                         response.responses[one.place].errorCode = error.rawValue
                     }
+                    let deleted = zip(known, errors).filter { $0.1 == .none }.map { $0.0.topic }
+                    broker.audit.offsetsDeleted(
+                        wasKnown ? deleted.map(\.name.text) : [],
+                        of: group,
+                        operation: "DeleteShareGroupOffsets",
+                        by: request.requester
+                    )
                     guard !isUnknown else {
                         let isAbsent = !wasKnown && errors.allSatisfy { $0 == .none }
                         return finish(isAbsent ? .groupIDNotFound : nil)
                     }
-                    let gone = zip(known, errors).filter { $1 == .none }.map(\.0.topic.topicID)
-                    changeTopics(of: group, removing: gone, broker, then: finish)
+                    changeTopics(of: group, removing: deleted.map(\.topicID), broker, then: finish)
                 }
             }
         }

@@ -86,6 +86,8 @@ final class TransactionCoordinator {
         let (committed, aborted) = (committed, aborted)
         partition.completed = { ($0 == .completeCommit ? committed : aborted).add() }
         partition.timedOut = { BrokerLogLines.transactionTimedOut($0, $1, logger) }
+        let audit = AuditLog(logger)
+        partition.takenOver = { audit.transactionAborted($0, producer: $1.producer.id, by: $2) }
         partitions[number] = partition
         return partition
     }
@@ -103,12 +105,19 @@ final class TransactionCoordinator {
         _ request: TransactionRequest,
         of id: String,
         trustedSince: NIODeadline? = nil,
+        requester: Requester? = nil,
         completion: @escaping (TransactionAnswer) -> Void
     ) {
         switch partition(of: id) {
         case .failure(let error): completion(.refused(error))
         case .success(let partition):
-            partition.perform(request, of: id, trustedSince: trustedSince, completion: completion)
+            partition.perform(
+                request,
+                of: id,
+                trustedSince: trustedSince,
+                requester: requester,
+                completion: completion
+            )
         }
     }
 
@@ -151,6 +160,7 @@ extension Broker {
         _ request: TransactionRequest,
         of id: String,
         trustedSince: NIODeadline? = nil,
+        requester: Requester? = nil,
         completion: @escaping (TransactionAnswer) -> Void
     ) {
         ask(shard(coordinating: id, in: .transactionState)) { broker, answer in
@@ -158,6 +168,7 @@ extension Broker {
                 request,
                 of: id,
                 trustedSince: trustedSince,
+                requester: requester,
                 completion: answer
             )
         } then: {

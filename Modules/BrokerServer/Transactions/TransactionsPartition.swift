@@ -14,16 +14,6 @@ import RaftHost
 ///   have told the present coordinator that its end is committed. An answer without a change waits
 ///   until a majority has confirmed this coordinator: a former one would let late batches in.
 final class TransactionsPartition {
-    /// What the partition needs of its broker.
-    struct Surroundings {
-        /// The time.
-        var clock: () -> CoordinatorTime
-        /// Gets an unused producer id; nil if there is none at present.
-        var allocateProducerID: (@escaping (Int64?) -> Void) -> Void
-        /// Tells partitions how transactions have ended.
-        var markers: any TransactionMarkerSender
-    }
-
     let partition: PartitionID
     let settings: TransactionCoordinatorSettings
     /// Whether this broker coordinates the ids.
@@ -40,6 +30,8 @@ final class TransactionsPartition {
     var completed: (TransactionState) -> Void = { _ in }
     /// Called when a transaction was aborted because it has lasted too long.
     var timedOut: (String, TransactionMetadata) -> Void = { _, _ in }
+    /// Called when a transaction was aborted because a new producer has taken its id.
+    var takenOver: (String, TransactionMetadata, Requester) -> Void = { _, _, _ in }
 
     private weak var log: (any CoordinatorLog)?
     private let surroundings: Surroundings
@@ -76,6 +68,7 @@ final class TransactionsPartition {
         var deadline: NIODeadline
         /// See `ConnectionTrust`; nil if a broker asks.
         var trustedSince: NIODeadline?
+        var requester: Requester?
 
         /// Whether a broker asks for a partition; the questions of other producers wait with it.
         var isQuestion: Bool {
@@ -191,11 +184,12 @@ extension TransactionsPartition {
         _ request: TransactionRequest,
         of id: String,
         trustedSince: NIODeadline? = nil,
+        requester: Requester? = nil,
         completion: @escaping (TransactionAnswer) -> Void
     ) {
         let deadline = surroundings.clock().uptime + settings.waitMax
         var job = Job(id: id, request: request, completions: [completion], deadline: deadline)
-        job.trustedSince = trustedSince
+        (job.trustedSince, job.requester) = (trustedSince, requester)
         // A broker asks for many producers in one call, and all wait for the slowest answer. So its
         // questions do not wait for markers that are stuck.
         if job.isQuestion, let due = markersDue[id] { job.deadline = due }
@@ -231,6 +225,9 @@ extension TransactionsPartition {
         case .abortFirst(let next):
             write(next, of: job.id) { [weak self] error in
                 guard let self, error == nil else { return job.refuse(error ?? .notCoordinator) }
+                if case .initialize(_, nil, _) = job.request, let requester = job.requester {
+                    self.takenOver(job.id, next, requester)
+                }
                 self.park(job)
             }
         }

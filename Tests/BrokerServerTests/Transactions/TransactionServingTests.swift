@@ -3,6 +3,7 @@ import KafkaProtocol
 import Metadata
 import Model
 import NIOCore
+import Systemd
 import Testing
 
 @testable import BrokerServer
@@ -246,6 +247,23 @@ import Testing
         #expect(try await end(client, producer.producerId, 0).errorCode == 0)
         // The next producer waits until both partitions have committed the end.
         #expect(try await initialize(client).errorCode == 0)
+        let told = "ended transactions: abort of producer \(producer.producerId) in t-0"
+        #expect(broker.audited(.transactionEndedByClient) == [told])
+        await client.close()
+        try await broker.stop()
+    }
+
+    @Test func `the audit tells who has taken an id with an open transaction`() async throws {
+        let (broker, client) = try await start()
+        _ = try await initialize(client)
+        let producer = try await initialize(client)
+        #expect(try await add(client, producer) == [0, 0])
+        #expect(broker.audited(.transactionEndedByClient).isEmpty)
+        #expect(try await initialize(client).errorCode == 0)
+        let told =
+            #"taken the id "payments" and aborted the transaction of producer "#
+            + "\(producer.producerId)"
+        #expect(broker.audited(.transactionEndedByClient) == [told])
         await client.close()
         try await broker.stop()
     }

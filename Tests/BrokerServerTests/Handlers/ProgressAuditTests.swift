@@ -1,0 +1,126 @@
+import KafkaProtocol
+import LogCapture
+import Model
+import NIOCore
+import Systemd
+import Testing
+
+@testable import BrokerServer
+
+extension TestBroker {
+    /// What clients have done, by the lines of the audit about one event.
+    func audited(_ event: MessageID) -> [String] {
+        let start = "\(Principal.anonymous) at 127.0.0.1 has "
+        return log.lines.filter { $0.metadata["message-id"] == "\(event)" }
+            .map { $0.text.hasPrefix(start) ? String($0.text.dropFirst(start.count)) : $0.text }
+    }
+
+    /// Returns once groups have a coordinator.
+    fileprivate func awaitCoordinator(_ client: TestClient) async throws {
+        var find = FindCoordinatorRequest()
+        find.key = "g"
+        _ = try await client.call(.findCoordinator, 1, find, FindCoordinatorResponse.self)
+        await waitForLeaders(of: TopicName.consumerOffsets.text)
+    }
+}
+
+/// The audit tells who has made consumers skip or repeat messages.
+@Suite struct ProgressAuditTests {
+    private func commit(_ offset: Int64, _ client: TestClient) async throws {
+        let request = OffsetCommitRequest.sample(offset)
+        try await eventually {
+            let answer = try await client.call(.offsetCommit, 8, request, OffsetCommitResponse.self)
+            return answer.topics.first?.partitions.first?.errorCode == 0
+        }
+    }
+
+    @Test(arguments: [1, 3])
+    func `resets and deletions are told, but not each commit of a consumer`(shards: Int)
+        async throws
+    {
+        let broker = try await TestBroker.start(shards: shards)
+        try await broker.createTopic("t")
+        let consumer = try await broker.client()
+        try await broker.awaitCoordinator(consumer)
+        for offset: Int64 in 1...20 { try await commit(offset, consumer) }
+        let admin = try await broker.client()
+        try await commit(90, admin)
+        try await commit(5, admin)
+
+        var topic = OffsetDeleteRequest.OffsetDeleteRequestTopic()
+        topic.name = "t"
+        topic.partitions = [
+            OffsetDeleteRequest.OffsetDeleteRequestTopic.OffsetDeleteRequestPartition()
+        ]
+        var offsets = OffsetDeleteRequest()
+        (offsets.groupId, offsets.topics) = ("g", [topic])
+        _ = try await admin.call(.offsetDelete, 0, offsets, OffsetDeleteResponse.self)
+        try await commit(6, admin)
+        var groups = DeleteGroupsRequest()
+        groups.groupsNames = ["g", "absent"]
+        _ = try await admin.call(.deleteGroups, 2, groups, DeleteGroupsResponse.self)
+
+        let expected = [
+            #"set offsets of group "g": t-0 to 1"#,
+            #"set offsets of group "g": t-0 from 20 to 90"#,
+            #"set offsets of group "g": t-0 from 90 to 5"#,
+            #"deleted offsets of group "g": t-0"#,
+            #"deleted group "g""#,
+        ]
+        #expect(broker.audited(.offsetsChanged) == expected)
+        await consumer.close()
+        await admin.close()
+        try await broker.stop()
+    }
+
+    @Test func `a connection that stays is told of again after another one has committed`() {
+        var commits = OutsideCommits()
+        var stored: CommittedOffset?
+        var time: Int64 = 0
+        func isTold(_ offset: Int64, on connection: UInt64) -> Bool {
+            time += 1
+            let new = CommittedOffset(
+                offset: offset,
+                leaderEpoch: -1,
+                metadata: "",
+                commitTimestamp: time
+            )
+            defer { stored = new }
+            let since = NIODeadline.uptimeNanoseconds(connection)
+            let sender = OutsideCommits.Sender(group: "g", trustedSince: since)
+            return commits.isReset([(old: stored, new: new)], by: sender)
+        }
+        let first = [isTold(1, on: 1), isTold(2, on: 1), isTold(2, on: 1)]
+        #expect(first == [true, false, false])
+        let second = [isTold(2, on: 2), isTold(3, on: 2), isTold(4, on: 2)]
+        #expect(second == [false, true, false], "what changes nothing hides nothing")
+        let again = [isTold(9, on: 1), isTold(10, on: 1)]
+        #expect(again == [true, false])
+    }
+}
+
+extension ShareServingTests {
+    @Test func `the audit tells of offsets that were set and deleted`() async throws {
+        let (broker, client) = try await start(partitions: 2)
+        try await broker.awaitCoordinator(client)
+        try await produce(client, testBatch(["a", "b", "c"]))
+        // The second partition has no such offset.
+        _ = try await client.call(
+            .alterShareGroupOffsets,
+            0,
+            ShareRequests.alter("g", "t", [(0, 1), (1, 1)]),
+            AlterShareGroupOffsetsResponse.self
+        )
+        _ = try await client.call(
+            .deleteShareGroupOffsets,
+            0,
+            ShareRequests.delete("g", "t"),
+            DeleteShareGroupOffsetsResponse.self
+        )
+        let expected = [
+            #"set offsets of group "g": t-0 to 1"#, #"deleted offsets of group "g": t"#,
+        ]
+        #expect(broker.audited(.offsetsChanged) == expected)
+        try await broker.stop()
+    }
+}
