@@ -179,6 +179,19 @@ extension ClusterClient {
         }.sorted { $0.name < $1.name }
     }
 
+    /// The names that have settings of groups, in the broker's order; the groups need not exist.
+    public func configuredGroups() async throws(KafkaClientError) -> [String] {
+        var request = ListConfigResourcesRequest()
+        request.resourceTypes = [Self.groupResource]
+        let response: ListConfigResourcesResponse = try await askBroker(
+            .listConfigResources,
+            request
+        ) { ($0.errorCode, nil) }
+        // Version 0 lists only things of another kind.
+        let groups = response.configResources.filter { $0.resourceType == Self.groupResource }
+        return groups.map(\.resourceName)
+    }
+
     /// Changes settings of a group, which need not exist; keys that are not named stay.
     public func alter(
         group name: String,

@@ -7,11 +7,12 @@ struct Config: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "config",
         abstract: "Shows and changes the settings of a group.",
-        usage: "martlet group config <name> [<key>=<value> ...] [<option> ...]",
+        usage: "martlet group config [<name>] [<key>=<value> ...] [<option> ...]",
         discussion: """
             Settings belong to the name: they can be set before the group exists, and they stay \
             when it is deleted. They count from the next heartbeat or fetch on. Classic groups do \
-            not use them. A setting in ms takes s, min and h, too.
+            not use them. A setting in ms takes s, min and h, too. Without a name, it prints the \
+            names that have settings, one a line.
 
             A new share group begins at the end of each partition. To let it begin at the first \
             record, set share.auto.offset.reset=earliest before its first member starts.
@@ -40,7 +41,7 @@ struct Config: ToolCommand {
     }
 
     @Argument(help: "The group's name.")
-    var name: String
+    var name: String?
 
     @Argument(help: ArgumentHelp("What is to be set.", valueName: "key=value"))
     var settings: [Setting] = []
@@ -52,8 +53,15 @@ struct Config: ToolCommand {
 
     @OptionGroup var cluster: ClusterOptions
 
+    func validate() throws {
+        guard name != nil || reset.isEmpty else {
+            throw ValidationError("--reset needs a group's name")
+        }
+    }
+
     func perform() async throws {
         try await cluster.withLedClient("martlet-group") { client in
+            guard let name else { return try await list(client) }
             guard settings.isEmpty, reset.isEmpty else {
                 let set = settings.map { (name: $0.name, value: $0.value) }
                 try await client.alter(group: name, set: set, reset: reset)
@@ -77,5 +85,11 @@ struct Config: ToolCommand {
             }
             print(table.text, terminator: "")
         }
+    }
+
+    private func list(_ client: ClusterClient) async throws {
+        let names = try await client.configuredGroups()
+        if output.isJSON(cluster) { return try Terminal.put(json: names) }
+        for name in names { print(printable(name)) }
     }
 }

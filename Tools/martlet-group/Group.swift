@@ -25,6 +25,8 @@ struct List: ToolCommand {
         discussion: """
             While not all coordinators answer, it warns that groups may be missing; with --json \
             it then also ends with 1.
+
+            Settings alone make no group: martlet group config lists the names that have some.
             """
     )
 

@@ -106,6 +106,7 @@ extension ClusterTests {
                 try await run("group config q share.auto.offset.reset=earliest")
                 try await run("group config q share.record.lock.duration.ms=2min")
                 #expect(try await run("group config q").contains(/duration.ms +120000 +set/))
+                #expect(try await run("group config") == "q\n", "nobody has joined it yet")
                 let one = "consume jobs --share q --count 1 --format %v%d"
                 #expect(try await run("\(one) --ack release") == "a1")
                 #expect(try await run(one) == "a2")
