@@ -27,6 +27,16 @@ public final class ActivatorDaemon: Sendable {
         units = SystemdUnits { [control] in control.fail(.failure, reason: $0.description) }
     }
 
+    /// Says that the system gives too few threads, and returns the status to exit with; else nil.
+    ///
+    /// Call it before the first `await` of `main`, which would wait for a thread for ever.
+    public static func refuseShortage() -> ExitStatus? {
+        var needs = ProcessNeeds()
+        // Only what Swift's runtime and the daemon's own threads take at any start.
+        (needs.openFiles, needs.threads) = (0, 6)
+        return DaemonSetup.refuseShortage(identifier: name, needs: needs)
+    }
+
     /// Does what the command line asks for, and returns the status to exit with.
     public static func main(
         services: (ActivatorDaemon) -> [DaemonService]

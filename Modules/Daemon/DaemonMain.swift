@@ -40,6 +40,14 @@ extension DaemonSettings {
     }
 }
 
+/// What is left to do once command line, settings and the system's limits were looked at.
+public enum DaemonPlan: Sendable {
+    /// Nothing: the process ends with this status.
+    case end(ExitStatus)
+    /// The daemon has to be run; the function returns the status to exit with.
+    case serve(@Sendable () async -> ExitStatus)
+}
+
 /// What the `main` of both daemons does, from the command line to the exit status.
 public enum DaemonMain {
     /// Prints a program's help or version; it is a failure if that cannot be written.
@@ -51,7 +59,10 @@ public enum DaemonMain {
         return .failure
     }
 
-    /// Does what the command line asks for and returns the status to exit with.
+    /// Does what the command line asks for, except to run the daemon.
+    ///
+    /// Call it before the first `await` of `main`: that needs threads, and without them Swift's
+    /// runtime waits for ever.
     ///
     /// - Parameters:
     ///   - name: The daemon's name: `brokerd`.
@@ -59,16 +70,16 @@ public enum DaemonMain {
     ///   - needs: What the system must allow a daemon with these settings.
     ///   - endAtOnce: Ends the process, from any thread, when it stands still for lack of threads.
     ///   - serve: Runs the daemon; called when the settings are right and the process is set up.
-    public static func run<RoleSettings: DaemonSettings>(
+    public static func plan<RoleSettings: DaemonSettings>(
         _ name: String,
         arguments: [String] = CommandLine.arguments,
         needs: @Sendable (RoleSettings) -> ProcessNeeds = { _ in ProcessNeeds() },
         endAtOnce: @escaping @Sendable (ExitStatus) -> Void,
-        serve: @Sendable (DaemonStart<RoleSettings>) async -> ExitStatus
-    ) async -> ExitStatus {
+        serve: @escaping @Sendable (DaemonStart<RoleSettings>) async -> ExitStatus
+    ) -> DaemonPlan {
         if let refusal = ArgumentBytes.refusal(CommandLine.argc, CommandLine.unsafeArgv) {
             StandardErrorSink.writePlain("\(name): \(refusal)\n")
-            return .usage
+            return .end(.usage)
         }
         let arguments = DaemonArguments(
             arguments.dropFirst(),
@@ -76,11 +87,11 @@ public enum DaemonMain {
             version: Release.version
         )
         switch arguments.action {
-        case .show(let text): return show(text, of: name)
+        case .show(let text): return .end(show(text, of: name))
         case .refuse(let text):
             StandardErrorSink.writePlain(text + "\n")
-            return .usage
-        case .checkConfig: return checkConfig(RoleSettings.self, arguments.config)
+            return .end(.usage)
+        case .checkConfig: return .end(checkConfig(RoleSettings.self, arguments.config))
         case .run: break
         }
         // Until the runner takes the signal, a wish to reload would end the process.
@@ -89,11 +100,21 @@ public enum DaemonMain {
         do {
             settings = try .load(arguments)
         } catch {
-            return DaemonSetup.refuse(error, identifier: name)
+            return .end(DaemonSetup.refuse(error, identifier: name))
         }
         if let status = DaemonSetup.refuseShortage(identifier: name, needs: needs(settings)) {
-            return status
+            return .end(status)
         }
+        return .serve { await run(name, settings, arguments, endAtOnce: endAtOnce, serve: serve) }
+    }
+
+    private static func run<RoleSettings: DaemonSettings>(
+        _ name: String,
+        _ settings: RoleSettings,
+        _ arguments: DaemonArguments,
+        endAtOnce: @escaping @Sendable (ExitStatus) -> Void,
+        serve: @Sendable (DaemonStart<RoleSettings>) async -> ExitStatus
+    ) async -> ExitStatus {
         let pipeline = DaemonSetup.prepare(identifier: name, identity: settings.journalFields)
         pipeline.level = DaemonSetup.level(settings.logLevel)
         defer { pipeline.close() }

@@ -7,7 +7,7 @@ import Testing
 @Suite struct DaemonMainTests {
     /// Runs a broker's command line; what would serve is never reached by any of these.
     private func status(_ arguments: String...) async -> Daemon.ExitStatus {
-        await DaemonMain.run(
+        let plan = DaemonMain.plan(
             "testd",
             arguments: ["/usr/sbin/testd"] + arguments,
             endAtOnce: { _ in },
@@ -16,6 +16,28 @@ import Testing
                 return .software
             }
         )
+        switch plan {
+        case .end(let status): return status
+        case .serve(let serve): return await serve()
+        }
+    }
+
+    /// Not `async`, on purpose: a daemon without threads never gets beyond its first `await`.
+    @Test func `a shortage is found before anything has to wait`() {
+        let plan = DaemonMain.plan(
+            "testd",
+            arguments: ["/usr/sbin/testd", "--config", configuration("broker1.yaml")],
+            needs: { (_: BrokerSettings) -> ProcessNeeds in
+                var needs = ProcessNeeds()
+                (needs.openFiles, needs.threads) = (.max, 0)
+                return needs
+            },
+            endAtOnce: { _ in },
+            serve: { (_: DaemonStart<BrokerSettings>) in .software }
+        )
+        var status: Daemon.ExitStatus?
+        if case .end(let found) = plan { status = found }
+        #expect(status == Daemon.ExitStatus.failure)
     }
 
     private func configuration(_ name: String) -> String {

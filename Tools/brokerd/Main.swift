@@ -22,16 +22,23 @@ enum Main {
         ]
     }
 
-    static func main() async { await run() }
+    static func main() async {
+        switch plan() {
+        case .end(let status): exit(status.rawValue)
+        case .serve(let serve): await run(serve)
+        }
+    }
 
-    /// Exits here, because the way back to the main actor may need a new thread.
-    private static func run() async {
-        let status = await DaemonMain.run("brokerd", needs: BrokerDaemon.needs, endAtOnce: end) {
-            start in
+    private static func plan() -> DaemonPlan {
+        DaemonMain.plan("brokerd", needs: BrokerDaemon.needs, endAtOnce: end) { start in
             let broker = BrokerDaemon(start)
             return await broker.run(services(of: broker))
         }
-        exit(status.rawValue)
+    }
+
+    /// Exits here, because the way back to the main actor may need a new thread.
+    private static func run(_ serve: @Sendable () async -> ExitStatus) async {
+        exit(await serve().rawValue)
     }
 
     private static func end(_ status: ExitStatus) { _exit(status.rawValue) }

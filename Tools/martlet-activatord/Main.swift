@@ -15,6 +15,7 @@ enum Main {
     }
 
     static func main() async {
+        if let status = ActivatorDaemon.refuseShortage() { exit(status.rawValue) }
         exit(await ActivatorDaemon.main(services: services(of:)).rawValue)
     }
 }

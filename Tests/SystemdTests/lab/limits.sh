@@ -80,6 +80,8 @@ eq "and the others are there as well" "$(consume orders | sort -n | uniq | wc -l
 
 section "TasksMax"
 # Fewer threads than it needs: the start fails before anything is touched.
+refuses "2: the start fails" limit TasksMax=2
+has "also without threads for Swift's runtime" "$(refused)" "raise TasksMax= of the unit"
 refuses "9: the start fails" limit TasksMax=9
 has "the journal says what is short" "$(refused)" \
     "threads and it needs 46: raise TasksMax= of the unit"
