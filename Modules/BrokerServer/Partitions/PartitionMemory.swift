@@ -7,25 +7,37 @@ import Telemetry
 /// Beyond a limit, leaders let less in. Copies that follow count, but have to take everything.
 /// - Thread: the shard's event loop; each shard has its own, and all count together.
 final class PartitionMemory {
+    /// How much of one thing some partitions hold.
+    struct Amount: Sendable {
+        var sum = 0
+        /// What the fullest of them holds.
+        var most = 0
+
+        fileprivate mutating func add(_ count: Int) { add(Amount(sum: count, most: count)) }
+
+        fileprivate mutating func add(_ other: Amount) {
+            sum += other.sum
+            most = max(most, other.most)
+        }
+    }
+
     /// What some partitions hold.
     struct Load: Sendable {
         var partitions = 0
-        var openTransactions = 0
-        var abortedTransactions = 0
+        var openTransactions = Amount()
+        var abortedTransactions = Amount()
         /// As in `ShareTable.load`.
-        var shareRuns = 0
+        var shareRuns = Amount()
 
-        fileprivate mutating func add(_ times: Int, _ other: Load) {
-            partitions += times * other.partitions
-            openTransactions += times * other.openTransactions
-            abortedTransactions += times * other.abortedTransactions
-            shareRuns += times * other.shareRuns
+        fileprivate mutating func add(_ other: Load) {
+            partitions += other.partitions
+            openTransactions.add(other.openTransactions)
+            abortedTransactions.add(other.abortedTransactions)
+            shareRuns.add(other.shareRuns)
         }
     }
 
     private unowned let shard: Shard
-    /// This shard's part of `SharedLimits.partitionLoad`.
-    private var counted = Load()
     /// What the whole broker had at the last look.
     private var all = Load()
     private var abortsGauge: GaugePart
@@ -42,27 +54,27 @@ final class PartitionMemory {
     private var shareRunsMax: Int { shard.options.partitionStateBytesMax / 256 }
 
     /// Whether share groups get fewer records: see `ShareRules.narrow`.
-    var hasTooManyShareRuns: Bool { all.shareRuns > shareRunsMax }
+    var hasTooManyShareRuns: Bool { all.shareRuns.sum > shareRunsMax }
 
     /// Counts anew, and names partitions that hold too much; once a second.
     func look() {
         var own = Load()
         for partition in shard.table.all {
             own.partitions += 1
-            own.openTransactions += partition.producers.transactions.open.count
-            own.abortedTransactions += partition.producers.transactions.aborted.count
+            own.openTransactions.add(partition.producers.transactions.open.count)
+            own.abortedTransactions.add(partition.producers.transactions.aborted.count)
             // Very many groups that do nothing must not keep a broker busy.
             if partition.shareLoad == nil { partition.shareLoad = partition.shares.load }
-            own.shareRuns += partition.shareLoad ?? 0
+            own.shareRuns.add(partition.shareLoad ?? 0)
         }
-        var change = own
-        change.add(-1, counted)
-        counted = own
-        abortsGauge.set(own.abortedTransactions)
-        all = shard.shared.limits.partitionLoad.withLock { sum in
-            sum.add(1, change)
-            return sum
+        abortsGauge.set(own.abortedTransactions.sum)
+        let (number, counted) = (shard.others.number, own)
+        let loads = shard.shared.limits.partitionLoads.withLock { loads -> [Load] in
+            loads[number] = counted
+            return Array(loads.values)
         }
+        all = Load()
+        for load in loads { all.add(load) }
         // Aborted ones mostly grow for weeks, so the operator hears of them long before clients do.
         let aborting = fullest(all.abortedTransactions, abortedMax / 2) {
             $0.producers.transactions.aborted.count
@@ -88,22 +100,30 @@ final class PartitionMemory {
         return isTooMuch(aborted, of: all.abortedTransactions, limit: abortedMax)
     }
 
-    /// Whether the broker is beyond a limit, and a partition has more than an equal part of that.
+    /// Whether a partition that holds `own` has to refuse more.
     ///
-    /// So partitions that use little are spared, and the sum stays within twice the limit.
-    private func isTooMuch(_ own: Int, of sum: Int, limit: Int) -> Bool {
-        sum > limit && own > limit / max(1, all.partitions)
+    /// Beyond the limit the fullest stop first, so that one client does not stop the others. But
+    /// these could be many: a quarter further, all stop that have more than an equal part. So the
+    /// sum stays within 2.25 times the limit.
+    private func isTooMuch(_ own: Int, of amount: Amount, limit: Int) -> Bool {
+        if amount.sum > limit + limit / 4 { return own > equalPart(of: limit) }
+        return amount.sum > limit && isAmongFullest(own, of: amount, limit: limit)
     }
 
-    /// The partition here that has most of something, if that is too much.
-    private func fullest(_ sum: Int, _ limit: Int, _ count: (Partition) -> Int) -> Partition? {
-        guard sum > limit else { return nil }
-        var found: Partition?
-        var most = limit / max(1, all.partitions)
-        for partition in shard.table.all {
-            let own = count(partition)
-            if own > most { (found, most) = (partition, own) }
-        }
-        return found
+    private func equalPart(of limit: Int) -> Int { limit / max(1, all.partitions) }
+
+    /// Whether `own` is more than an equal part, and more than half of what the fullest holds.
+    private func isAmongFullest(_ own: Int, of amount: Amount, limit: Int) -> Bool {
+        own > max(equalPart(of: limit), amount.most / 2)
+    }
+
+    /// The fullest partition here, if the broker is beyond a limit and that is one of its fullest.
+    ///
+    /// The operator is told to delete its records, so no shard may name an innocent one.
+    private func fullest(_ amount: Amount, _ limit: Int, _ count: (Partition) -> Int) -> Partition?
+    {
+        guard amount.sum > limit else { return nil }
+        guard let found = shard.table.all.max(by: { count($0) < count($1) }) else { return nil }
+        return isAmongFullest(count(found), of: amount, limit: limit) ? found : nil
     }
 }

@@ -33,8 +33,8 @@ public final class SharedLimits: Sendable {
     let shareSessions = Mutex(ShareSessionRoom())
     /// How many producers all replicas remember, as `ProducerMemory` counts them.
     let producers = Atomic(0)
-    /// What all replicas hold and cannot forget, as `PartitionMemory` counts it.
-    let partitionLoad = Mutex(PartitionMemory.Load())
+    /// What the replicas of each shard hold and cannot forget, as `PartitionMemory` counts it.
+    let partitionLoads = Mutex<[Int: PartitionMemory.Load]>([:])
     /// How many messages all replicas hold back, half messages by their weight.
     let heldMessages = Atomic(0)
     /// The bytes of held messages that leaders move for cleanings, or have just moved.

@@ -3,6 +3,7 @@ import Metadata
 import Model
 import NIOCore
 import NIOEmbedded
+import Synchronization
 import Telemetry
 import Testing
 
@@ -70,6 +71,40 @@ import Testing
         full.producers.trim(before: 1)
         shard.partitionMemory.look()
         #expect(!refuses(full, producer: 4))
+    }
+
+    @Test func `a neighbour of the fullest goes on until the sum is far beyond the limit`() throws {
+        let manual = try makeBroker()
+        defer { manual.close() }
+        let shard = manual.broker.shard
+        shard.transactionVerifier = ManualVerifier()
+        // Idle partitions make an equal part small: 16 at most.
+        for number in 0..<8 { manual.createTopic("idle\(number)") }
+        let neighbour = try makePartition("neighbour", at: manual)
+        let full = try makePartition("full", at: manual)
+        setAborted(30, in: neighbour)
+        setAborted(140, in: full)
+        shard.partitionMemory.look()
+        #expect(refuses(full, producer: 1))
+        #expect(!refuses(neighbour, producer: 1))
+        setAborted(61, in: neighbour)
+        shard.partitionMemory.look()
+        #expect(refuses(neighbour, producer: 2))
+    }
+
+    @Test func `no partition is named while far fuller ones are on another shard`() throws {
+        let manual = try makeBroker()
+        defer { manual.close() }
+        let shard = manual.broker.shard
+        setAborted(30, in: try makePartition("neighbour", at: manual))
+        var elsewhere = PartitionMemory.Load()
+        elsewhere.partitions = 9
+        elsewhere.abortedTransactions = PartitionMemory.Amount(sum: 100, most: 100)
+        let load = elsewhere
+        shard.shared.limits.partitionLoads.withLock { $0[1] = load }
+        shard.partitionMemory.look()
+        let kinds = shard.shared.limits.troubles.current().map(\.kind)
+        #expect(!kinds.contains(.transactions))
     }
 
     @Test func `too many open transactions stop only new ones in the fullest`() throws {
