@@ -179,7 +179,7 @@ extension ClusterController {
             let id = results[position].topicID
             if let leaderState, Self.hasLeaders(id, metadata, leaderState) { continue }
             results[position].errorCode = KafkaError.requestTimedOut.rawValue
-            results[position].message = "The topic is created; its leaders are not known yet."
+            results[position].message = KafkaError.createdWithoutLeaders
         }
     }
 

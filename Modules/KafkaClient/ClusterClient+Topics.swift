@@ -36,6 +36,9 @@ extension ClusterClient {
 
     /// Creates topics, or only asks whether they could be.
     ///
+    /// With `waitsForControllers`, a topic whose leaders are late counts as created. The caller has
+    /// to wait for these itself.
+    ///
     /// - Parameter missing: topics that the caller has just seen not to exist. If the request has
     ///   to be sent again and finds one of them, the earlier try counts as having created it. That
     ///   is likely, but no proof: it is not for callers who fill or delete what they have created.
@@ -49,16 +52,22 @@ extension ClusterClient {
         request.timeoutMs = Int32(clamping: options.requestTimeout.nanoseconds / 1_500_000)
         request.validateOnly = validateOnly
         request.topics = topics.map(CreateTopicsRequest.CreatableTopic.init)
+        let isPatient = options.waitsForControllers
+        let codeOf = { @Sendable (result: CreateTopicsResponse.CreatableTopicResult) -> Int16 in
+            // The controllers have answered. Another try would only hear that the topic exists.
+            let isCreated = result.errorMessage == KafkaError.createdWithoutLeaders
+            return isPatient && isCreated ? 0 : result.errorCode
+        }
         let answer: ControllerAnswer<CreateTopicsResponse> = try await askController(
             .createTopics,
             request,
             changes: !validateOnly,
-            codes: { $0.topics.map(\.errorCode) }
+            codes: { response in response.topics.map { codeOf($0) } }
         )
         let own = answer.isRepeated && !validateOnly ? missing : []
         let exists = KafkaError.topicAlreadyExists.rawValue
         return answer.response.topics.map {
-            let code = $0.errorCode == exists && own.contains($0.name) ? 0 : $0.errorCode
+            let code = $0.errorCode == exists && own.contains($0.name) ? 0 : codeOf($0)
             return TopicOutcome(
                 name: $0.name,
                 partitions: $0.numPartitions,

@@ -107,6 +107,11 @@ public enum KafkaError: Int16, Error, Sendable, CaseIterable {
     case rebootstrapRequired = 129
     case shareSessionLimitReached = 133
 
+    /// The message of a `requestTimedOut` after which a new topic exists all the same.
+    ///
+    /// Martlet's own client knows it by these words, so they must not change.
+    public static let createdWithoutLeaders = "The topic is created; its leaders are not known yet."
+
     /// Whether a client may send the same request again, perhaps elsewhere, and succeed.
     public var isRetriable: Bool {
         switch self {

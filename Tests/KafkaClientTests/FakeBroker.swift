@@ -60,6 +60,8 @@ final class FakeBroker: Sendable {
         var clusterSettings: [String: String] = [:]
         /// So many of the next changes of settings time out.
         var settingsTimeouts = 0
+        /// Whether new topics get no leaders in time.
+        var electsLate = false
         /// The id of the topic "orders".
         var ordersID = ShareGroup.topicID
         /// The ids of other topics; without an entry they have none.

@@ -21,6 +21,10 @@ extension FakeConnection {
                     repeating: FakeBroker.Partition(),
                     count: Int(topic.numPartitions)
                 )
+                if state.electsLate {
+                    answer.errorCode = KafkaError.requestTimedOut.rawValue
+                    answer.errorMessage = KafkaError.createdWithoutLeaders
+                }
             }
             response.topics.append(answer)
         }

@@ -144,6 +144,21 @@ import Testing
         await broker.stop()
     }
 
+    @Test func `a topic whose leaders are late is not created a second time`() async throws {
+        let broker = try await FakeBroker.start()
+        var options = ClientOptions()
+        options.retryPause = .milliseconds(5)
+        options.waitsForControllers = true
+        let client = ClusterClient(bootstrap: [broker.address], options: options)
+        await broker.with { $0.electsLate = true }
+        let topic = NewTopic(name: "new", partitions: 1, replicationFactor: 1)
+        let outcomes = try await client.create(topics: [topic], missing: ["new"])
+        #expect(outcomes.count == 1)
+        #expect(outcomes.first?.error == nil)
+        await client.close()
+        await broker.stop()
+    }
+
     @Test func `a change that is never answered is remembered, but no trial`() async throws {
         let (broker, client) = try await ClusterClientTests.setUp(deadline: .milliseconds(100))
         await broker.with { $0.mischief = { api, _ in api == .createTopics ? .drop : .none } }

@@ -45,7 +45,8 @@ struct Create: ToolCommand {
         usage: "martlet topic create <name> ... [<option> ...]",
         discussion: """
             A leader needs only most of the copies. Until the others have answered it, which \
-            takes a moment, a new partition is shown as under-replicated.
+            takes a moment, a new partition is shown as under-replicated. If --timeout is given, \
+            it waits so long for the controllers, and again for each topic's leaders.
 
             \(NamedValue.units)
             """
@@ -130,7 +131,7 @@ struct Create: ToolCommand {
                 failures.append((outcome.name, error))
             } else if dryRun {
                 print("topic '\(outcome.name)' could be created")
-            } else if let topic = try await Self.whenLed(outcome.name, client) {
+            } else if let topic = try await whenLed(outcome.name, client) {
                 let copies = topic.partitions.first?.replicas.count ?? 0
                 print(
                     "created topic '\(topic.name)': "
@@ -148,11 +149,14 @@ struct Create: ToolCommand {
     /// The topic once every partition has a leader, or as it is when that takes too long.
     ///
     /// Nil if the user may not describe it: the right to create does not include that.
-    private static func whenLed(
+    private func whenLed(
         _ name: String,
         _ client: ClusterClient
     ) async throws -> TopicDescription? {
-        for _ in 0..<100 {
+        let limit = ContinuousClock.now + Duration.seconds(self.cluster.givenTimeout ?? 0)
+        var looks = 0
+        while looks < 100 || ContinuousClock.now < limit {
+            looks += 1
             let cluster = try await client.describe(topics: [name])
             if cluster.topics.first?.error == .topicAuthorizationFailed { return nil }
             if let topic = cluster.topics.first, topic.error == nil, !topic.partitions.isEmpty,

@@ -57,7 +57,7 @@ enum TopicHandlers {
                 }
                 waitForLeaders(of: names, until: deadline, broker) { [refused] late in
                     var refused = refused
-                    let message = "The topic is created; its leaders are not known yet."
+                    let message = KafkaError.createdWithoutLeaders
                     for name in late { refused[name] = (.requestTimedOut, message) }
                     answer(broker, request, body, refused, created)
                 }
