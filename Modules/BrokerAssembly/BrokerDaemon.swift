@@ -249,8 +249,10 @@ public final class BrokerDaemon: Sendable {
 
     /// Hands the leaderships over, and closes the listeners for Kafka clients.
     public func stopServing() async {
-        status.withLock { $0.isServing = false }
-        status.withLock { $0.stopStart = ContinuousClock.now }
+        status.withLock { status in
+            status.isServing = false
+            status.stopStart = ContinuousClock.now
+        }
         await moveLeadersAway()
         await clients.close()
         await recovered.parts?.broker.shutdown()

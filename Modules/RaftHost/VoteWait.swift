@@ -49,7 +49,7 @@ struct VoteWait {
 
     /// Whether an answer to this replica itself is a pre-vote that has waited behind its vote.
     ///
-    /// It would begin the next term in the very moment in which that vote leaves.
+    /// If it counted, the next term would begin just as that vote is sent, and make it useless.
     func isOutdated(_ own: Message, at tick: UInt64) -> Bool {
         wasOverdue && tick < end && own.type == .preVoteResponse
     }

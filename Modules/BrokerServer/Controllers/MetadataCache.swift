@@ -153,7 +153,7 @@ final class MetadataCache {
         return change
     }
 
-    /// Takes the whole metadata, and names the topics that it does not hold any more.
+    /// Takes the whole metadata, and notes in `change` the topics that are gone.
     private func replace(with full: ClusterMetadata, _ change: inout Change) {
         let deleted = cluster.topics.filter { full.topic($0.topicID) == nil }
         for topic in deleted { forget(topic, &change) }

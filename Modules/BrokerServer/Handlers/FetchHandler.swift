@@ -18,7 +18,7 @@ enum FetchHandler {
     ) throws(KafkaCodecError) {
         let isLong = reader.bytesLeft > ClientMemory.smallMax
         var body = try FetchRequest(reading: &reader, version: request.version)
-        // While it waited for records, those behind it would use up their time to be read.
+        // If it waited for records, the half-read requests that wait for its memory would time out.
         if isLong, broker.memory.isAwaited(request.connection) { body.maxWaitMs = 0 }
         let session: FetchSession?
         do throws(KafkaError) {

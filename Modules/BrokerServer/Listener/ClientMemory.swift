@@ -286,9 +286,9 @@ extension ClientMemory {
     /// Favors waiting connections one after the other, while each finishes its request at once.
     private func favorWaiting(countMax: Int, at now: NIODeadline) {
         // A connection that finishes and waits again gets no second turn in this call.
-        let newest = waitCount
+        let lastNumber = waitCount
         for _ in 0..<countMax where favored == nil {
-            guard let place = placeOfNextFavored(upTo: newest),
+            guard let place = placeOfNextFavored(upTo: lastNumber),
                 SharedLimits.begin(counts.isFavoring)
             else { return }
             let connection = waiting.remove(at: place)
@@ -303,17 +303,17 @@ extension ClientMemory {
     ///
     /// The order of the queue does not tell: each wake turns it by many places, so the same
     /// connections can be passed over again and again.
-    private func placeOfNextFavored(upTo newest: Int) -> Int? {
+    private func placeOfNextFavored(upTo lastNumber: Int) -> Int? {
         // Half-read requests can exceed the budget by themselves, since the least read may double
         // a buffer. Only their ends free memory then, so they go on, but only one at a time.
-        let isOver = isExhausted
-        if isOver, lastFavored != nil || isFarOverBudget { return nil }
+        let onlyHalfRead = isExhausted
+        if onlyHalfRead, lastFavored != nil || isFarOverBudget { return nil }
         var found: Int?
-        var least = newest + 1
+        var least = lastNumber + 1
         for (place, connection) in waiting.enumerated() {
-            let number = connection.waitNumber ?? newest
+            let number = connection.waitNumber ?? lastNumber
             guard number < least, !connection.isClosed, connection.mayBeFavored else { continue }
-            if isOver, connection.next != nil { continue }
+            if onlyHalfRead, connection.next != nil { continue }
             (found, least) = (place, number)
         }
         return found

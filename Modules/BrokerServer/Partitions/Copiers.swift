@@ -27,8 +27,8 @@ struct Copiers {
 
     /// Whether a batch may be appended now; if so, it is remembered.
     ///
-    /// Ask only for a batch that is the next one by its sequence number. One that was sent twice
-    /// is no other mirror's, and one behind a refused batch claims more than its mirror knows.
+    /// Ask only for a batch that is the next one by its sequence number. A repeated batch must not
+    /// be refused. And a batch behind a refused one would pass, since its claim counts that one in.
     mutating func admit(_ claim: CopyClaim, _ batch: ProducerBatch, logEnd: Int64) -> Bool {
         unknownEnd = min(unknownEnd, logEnd)
         let known = last[claim.source]

@@ -64,15 +64,14 @@ final class LogUpkeep {
 
     /// Lets so many seconds pass for the partitions' producers, and forgets those that expire.
     func expireProducers(after seconds: Int) {
-        var looked = 0
+        var producersSeen = 0
         // Time without a leader does not count: a producer may be waiting to repeat a batch.
         for partition in shard.table.all where partition.leadership.leader != .none {
             partition.producers.expiry.pass(seconds: seconds)
             let expiry = partition.producers.expiry
-            guard expiry.isDue || (shard.producerMemory.isCrowded && expiry.isDueEarly),
-                looked < Self.producersAtOnceMax
-            else { continue }
-            looked += partition.producers.count
+            let isDue = expiry.isDue || (shard.producerMemory.isCrowded && expiry.isDueEarly)
+            guard isDue, producersSeen < Self.producersAtOnceMax else { continue }
+            producersSeen += partition.producers.count
             partition.producers.forgetExpired(isEarly: !expiry.isDue)
         }
     }

@@ -63,7 +63,7 @@ final class PartitionMemory {
             own.partitions += 1
             own.openTransactions.add(partition.producers.transactions.open.count)
             own.abortedTransactions.add(partition.producers.transactions.aborted.count)
-            // Very many groups that do nothing must not keep a broker busy.
+            // Only tables that have changed are counted again: there may be very many idle groups.
             if partition.shareLoad == nil { partition.shareLoad = partition.shares.load }
             own.shareRuns.add(partition.shareLoad ?? 0)
         }

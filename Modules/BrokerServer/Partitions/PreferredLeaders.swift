@@ -66,7 +66,7 @@ struct PreferredLeaders {
             var wait = waits[candidate.group] ?? Wait()
             if tick > wait.seen + Self.pauseMax { wait = Wait() }
             let isNew = wait.seen == 0 || tick > wait.seen + Self.lookTicks
-            // Its disk need not be faster than the one here.
+            // The trial entry counts once it is on the disk here: the other need not be faster.
             let mark = max(wait.mark, min(wait.trial ?? 0, candidate.durable))
             if isNew || !candidate.couldLead(mark) { wait.due = tick + wait.pause }
             wait.seen = tick

@@ -18,7 +18,7 @@ struct ProducerExpiry: Sendable {
     private var lastIndex: UInt64?
     /// How much of the period has passed; seconds.
     private var passed = 0
-    /// The same two for the short period.
+    /// `lastIndex` and `passed` of the short period.
     ///
     /// It runs beside the long one, since only that one forgets producers with transactions.
     private var shortLastIndex: UInt64?
@@ -33,7 +33,7 @@ struct ProducerExpiry: Sendable {
     /// Whether it is time to begin a period.
     var isDue: Bool { lastIndex == nil || passed >= Self.period }
 
-    /// The same for a broker that is crowded.
+    /// Whether it is time to begin a short period; that matters only while the broker is crowded.
     var isDueEarly: Bool { shortPassed >= Self.shortPeriod }
 
     /// Begins a period; returns the index up to which batches are older than a whole one.

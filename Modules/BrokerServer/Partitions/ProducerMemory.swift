@@ -45,7 +45,7 @@ final class ProducerMemory {
     ///
     /// They have a limit of their own, so that batches which are never stored push out no producer.
     private func limitRejections() {
-        var excess = -part
+        var excess = -limitOfShard
         for partition in shard.table.all { excess += partition.recentRejections.capacity }
         guard excess > 0 else { return }
         let largestFirst = shard.table.all.sorted {
@@ -58,14 +58,14 @@ final class ProducerMemory {
     }
 
     /// This shard's part of the limit.
-    private var part: Int {
+    private var limitOfShard: Int {
         shard.options.producersOfBrokerMax / shard.manager.directory.shards.count
     }
 
     /// Counts the producers, and forgets those that are too many.
     func look() {
         let limit = shard.options.producersOfBrokerMax
-        let all = count()
+        let all = recount()
         isCrowded = all > limit / 4 * 3
         guard isCrowded else { return }
         if shard.others.number == 0, NIODeadline.now() >= nextLine {
@@ -75,14 +75,14 @@ final class ProducerMemory {
             }
         }
         // A shard may have more than its part while the others leave room.
-        let excess = min(all - limit, counted - part)
+        let excess = min(all - limit, counted - limitOfShard)
         guard excess > 0 else { return }
         forget(excess)
-        _ = count()
+        _ = recount()
     }
 
     /// Tells the other shards how many there are here; returns how many the broker has.
-    private func count() -> Int {
+    private func recount() -> Int {
         var own = 0
         for partition in shard.table.all {
             own += partition.producerLoad
@@ -97,6 +97,8 @@ final class ProducerMemory {
     }
 
     /// Forgets at least so many in the fullest partitions, unless all are spared.
+    ///
+    /// A level sinks step by step, and each partition above it forgets some.
     private func forget(_ count: Int) {
         let partitions = shard.table.all
         var left = count

@@ -55,7 +55,7 @@ public struct ProducerBatch: Equatable, Sendable {
 
 /// What a partition knows of its idempotent producers, from its log.
 ///
-/// Replicas differ only in which idle producers they have forgotten.
+/// Replicas differ only in which producers they have forgotten; none with an open transaction.
 /// Kept in two layers: what is committed, and an overlay of batches that were proposed or appended
 /// and may still be cut off. Checks see both; a truncation removes only from the overlay.
 /// Transactions begin and end with the batches and markers of their producers.
@@ -426,8 +426,9 @@ extension ProducerState {
 
     /// Forgets a part of the producers at once, so that the costly search is rare.
     ///
-    /// They are the longest silent of those that have written once, or of the others if these are
-    /// more. So a client that makes a producer for each message pushes out only its like.
+    /// There are two kinds: producers that have written once, and the others. Only the larger kind
+    /// loses some: those that have been silent longest. So a client that makes a producer for each
+    /// message pushes out only its own kind.
     mutating func forgetOldest(oneIn parts: Int) {
         var once: [UInt64] = []
         var others: [UInt64] = []
@@ -438,11 +439,14 @@ extension ProducerState {
                 others.append(producer.index)
             }
         }
-        let isOnce = once.count >= others.count
-        let indexes = (isOnce ? once : others).sorted()
+        let mostWroteOnce = once.count >= others.count
+        let indexes = (mostWroteOnce ? once : others).sorted()
         guard !indexes.isEmpty else { return }
         let before = committed.count
-        forget(through: indexes[indexes.count / parts]) { $0.hasWrittenOnce != isOnce }
+        forget(
+            through: indexes[indexes.count / parts],
+            sparing: { $0.hasWrittenOnce != mostWroteOnce }
+        )
         forgottenCount += before - committed.count
     }
 
@@ -455,7 +459,7 @@ extension ProducerState {
         guard let old = expiry.beginPeriod(lastIndex: indexes.last ?? 0, isShort: isEarly),
             let notKept = indexes.dropLast(ProducerExpiry.keptCount).last
         else { return }
-        forget(through: min(old, notKept)) { isEarly && $0.coordinatorEpoch >= 0 }
+        forget(through: min(old, notKept), sparing: { isEarly && $0.coordinatorEpoch >= 0 })
     }
 
     /// Forgets producers whose last batch is not after an index, unless their transaction is open.

@@ -26,7 +26,7 @@ struct ShareRules: Sendable {
     /// That limits the size of its state while records wait for their next try.
     static let unfinishedMax: Int64 = 20_000
 
-    /// What all groups of a partition share instead while the broker lacks memory.
+    /// While the broker lacks memory, all groups of a partition together may have so many.
     static let narrowUnfinishedMax = 4_000
 
     /// While more released records wait for their last try, they do not get it one by one.
