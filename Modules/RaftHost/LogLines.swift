@@ -309,22 +309,6 @@ enum LogLines {
         )
     }
 
-    /// What helps against an entry that the only copy of a partition has lost.
-    private static func wayOut(of entry: DamagedEntry, in replica: Replica) -> String {
-        let identity = replica.log.identity
-        let topic = "\(identity.topicName)"
-        let options = "--partition \(identity.partition) --before \(entry.nextOffset)"
-        let trim =
-            "To delete it and all before it: martlet topic trim "
-            + (topic.hasPrefix("-") ? "\(options) -- \(topic)" : "\(topic) \(options)")
-        guard entry.goesOnlyWithSegment else { return trim }
-        let segment = """
-            New copies are filled only when its whole segment is deleted; see A BROKEN DISK in \
-            martlet-operations(7)
-            """
-        return entry.nextOffset > entry.baseOffset ? "\(segment). \(trim)" : segment
-    }
-
     static func rowsRestored(_ replica: Replica, _ path: String, _ logger: Logger) {
         logger.warning(
             """

@@ -28,6 +28,12 @@ public struct DamagedEntry: Equatable, Sendable {
     /// Whether its file is not there; a person may put it back.
     public var isOfMissingFile: Bool { reason == Self.missingFile }
 
+    /// The reason if damaged rows cannot be made again.
+    static let lostRows = "neither its row nor what could tell it can be read"
+
+    /// Whether their rows cannot be made again; some of their batches may be whole all the same.
+    public var isOfLostRows: Bool { reason == Self.lostRows }
+
     init(
         _ row: EntryRow,
         from first: LogIndex? = nil,

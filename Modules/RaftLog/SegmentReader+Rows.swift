@@ -317,7 +317,7 @@ extension SegmentReader {
                 let gap = try gap(around: row.index, after: nil, in: span)
             {
                 (first, last) = (gap.first, gap.last)
-                reason = "neither its row nor what could tell it can be read"
+                reason = DamagedEntry.lostRows
             }
             let mayBeWhole = !staysLost(row, in: span)
             if mayBeWhole { reason = "reading its row, or what could tell it, has failed" }

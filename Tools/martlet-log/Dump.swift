@@ -12,6 +12,11 @@ struct Dump: ToolCommand {
             Batches that log cleaning has left of older entries come first, with the word \
             'cleaned' in the place of the index. With --json each line is an object of its own: \
             first each group, then its entries.
+
+            Where the index of a log is damaged, its entries are called 'unreadable'. The batches \
+            that are still whole there follow them, with the word 'found' in the place of the \
+            index. Only Kafka's checksum speaks for these: an offset may be wrong, and a record \
+            of a damaged batch may have been made to look like a batch.
             """
     )
 
@@ -66,6 +71,7 @@ struct Dump: ToolCommand {
                 }
             } catch {
                 try printer.unreadable(index, error)
+                try dumpFound(endingAt: index, isCleaned: false, group, of: inspector, printer)
                 isSound = false
                 index = index + 1
                 continue
@@ -95,10 +101,18 @@ struct Dump: ToolCommand {
         while true {
             let rows: [EntryRow]
             do throws(RaftLogError) {
-                rows = try inspector.cleanedRows(of: group, from: number, count: 512)
+                if let many = try? inspector.cleanedRows(of: group, from: number, count: 512) {
+                    rows = many
+                } else {
+                    rows = try inspector.cleanedRows(of: group, from: number, count: 1)
+                }
             } catch {
                 try printer.unreadable(nil, error)
-                return false
+                try dumpFound(endingAt: number, isCleaned: true, group, of: inspector, printer)
+                guard number.rawValue < UInt64(group.cleanedBatchCount) else { return false }
+                isSound = false
+                number = number + 1
+                continue
             }
             guard let last = rows.last else { return isSound }
             for row in rows {
@@ -108,9 +122,30 @@ struct Dump: ToolCommand {
                         try inspector.cleanedBatch(row, of: group)
                     }
                 }
-                if try !printer.put(row, records, isCleaned: true) { isSound = false }
+                if try !printer.put(row, records, as: .cleaned) { isSound = false }
             }
             number = last.index + 1
+        }
+    }
+
+    /// Prints the whole batches of unreadable rows, behind the last of these rows.
+    private func dumpFound(
+        endingAt index: LogIndex,
+        isCleaned: Bool,
+        _ group: InspectedGroup,
+        of inspector: LogInspector,
+        _ printer: EntryPrinter
+    ) throws {
+        do {
+            let all = try inspector.rowlessBatches(of: group, endingAt: index, isCleaned: isCleaned)
+            for var batches in all {
+                while let (row, bytes) = try batches.next() {
+                    let records: Result<[UInt8], RaftLogError> = .success(bytes)
+                    _ = try printer.put(row, values ? records : nil, as: .found)
+                }
+            }
+        } catch let error as RaftLogError {
+            try printer.unreadable(nil, error)
         }
     }
 }

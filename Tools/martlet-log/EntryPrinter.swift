@@ -25,6 +25,14 @@ struct ReadRecord {
     }
 }
 
+/// Why a batch is printed without an index; the word stands in its place.
+enum UnindexedBatch: String {
+    /// Cleaning has left it.
+    case cleaned
+    /// Its row cannot be read.
+    case found
+}
+
 /// Prints the entries of a group: a line for each, as text or as JSON.
 struct EntryPrinter {
     private let group: InspectedGroup
@@ -62,7 +70,7 @@ struct EntryPrinter {
     func put(
         _ row: EntryRow,
         _ batch: Result<[UInt8], RaftLogError>?,
-        isCleaned: Bool = false
+        as unindexed: UnindexedBatch? = nil
     ) throws -> Bool {
         var (records, problem): ([ReadRecord], String?) = ([], nil)
         switch batch {
@@ -72,14 +80,15 @@ struct EntryPrinter {
         }
         if group.identity.group == .metadata { records = records.map(\.withoutSecrets) }
         if isJSON {
-            var line = EntryJSON(row, of: group, isCleaned: isCleaned)
+            var line = EntryJSON(row, of: group, as: unindexed)
             if batch != nil { line.records = records.map(EntryJSON.Record.init) }
             line.problem = problem
             try Terminal.put(jsonLine: line)
             return problem == nil
         }
+        let index = unindexed?.rawValue ?? "\(row.index)"
         print(
-            "\(isCleaned ? "cleaned" : "\(row.index)") \(row.term) \(row.type) \(row.baseOffset) "
+            "\(index) \(row.term) \(row.type) \(row.baseOffset) "
                 + "\(row.offsetCount) \(row.length) \(hex(row.chain))"
         )
         for record in records {

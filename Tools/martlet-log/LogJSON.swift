@@ -56,8 +56,10 @@ struct EntryJSON: Encodable {
     }
 
     var group: UInt64
-    /// Left out for batches that cleaning has left, which have none any more.
+    /// Left out for batches that cleaning has left, which have none any more, and for found ones.
     var index: UInt64?
+    /// True for a batch whose row cannot be read; otherwise left out.
+    var isFound: Bool?
     var term: UInt64
     var type: String
     var offset: Int64
@@ -69,9 +71,10 @@ struct EntryJSON: Encodable {
     /// Why its records cannot be read.
     var problem: String?
 
-    init(_ row: EntryRow, of group: InspectedGroup, isCleaned: Bool) {
+    init(_ row: EntryRow, of group: InspectedGroup, as unindexed: UnindexedBatch?) {
         self.group = group.identity.group.rawValue
-        index = isCleaned ? nil : row.index.rawValue
+        index = unindexed == nil ? row.index.rawValue : nil
+        isFound = unindexed == .found ? true : nil
         term = row.term.rawValue
         type = "\(row.type)"
         offset = row.baseOffset.rawValue

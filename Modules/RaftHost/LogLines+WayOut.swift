@@ -1,0 +1,27 @@
+import Model
+import Raft
+import RaftLog
+
+extension LogLines {
+    /// What helps against an entry that the only copy of a partition has lost.
+    static func wayOut(of entry: DamagedEntry, in replica: Replica) -> String {
+        let identity = replica.log.identity
+        let topic = "\(identity.topicName)"
+        let options = "--partition \(identity.partition) --before \(entry.nextOffset)"
+        var trim =
+            "To delete it and all before it: martlet topic trim "
+            + (topic.hasPrefix("-") ? "\(options) -- \(topic)" : "\(topic) \(options)")
+        if entry.isOfLostRows {
+            trim = """
+                Some of these records may be whole. To save them: martlet log dump \
+                \(replica.directory.path) --group \(replica.id) --values --json > FILE. \(trim)
+                """
+        }
+        guard entry.goesOnlyWithSegment else { return trim }
+        let segment = """
+            New copies are filled only when its whole segment is deleted; see A BROKEN DISK in \
+            martlet-operations(7)
+            """
+        return entry.nextOffset > entry.baseOffset ? "\(segment). \(trim)" : segment
+    }
+}
