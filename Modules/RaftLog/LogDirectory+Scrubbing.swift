@@ -142,7 +142,8 @@ extension LogDirectory {
 
     /// Reads a stretch of what cleaning has left before the log's first entry.
     ///
-    /// Whatever is wrong there is mended as a whole, from another replica.
+    /// Rows and headers are written again. Whatever else is wrong there is mended as a whole, from
+    /// another replica.
     private func slice(
         _ base: LogBase,
         _ reader: SegmentReader,
@@ -167,7 +168,12 @@ extension LogDirectory {
             slice.finding = .damage(error)
         }
         guard case .doubt = end, let index = slice.next?.index else { return slice }
-        // A row that can be made again is no harm to readers, but the next one may be hit, too.
+        if let (finding, last) = try judgeRows(of: base, at: index, reader) {
+            slice.finding = finding
+            slice.next = ScrubPlace(before: last + 1)
+            slice.next?.base = base.mark
+            return slice
+        }
         let reason = "it is not as it was written"
         var damage = DamagedEntry(base, reason: reason)
         let row = try? reader.readBase(base) { reader throws(RaftLogError) in

@@ -96,7 +96,7 @@ extension SegmentReader {
     }
 
     /// The damaged rows around an entry's, if it is known what is before and after them.
-    private func gap(
+    func gap(
         around index: LogIndex,
         after known: EntryRow?,
         in span: GroupView.Span

@@ -93,6 +93,29 @@ import Testing
         return records
     }
 
+    private static func scrubbed(_ harness: Harness) throws -> [ScrubbedSlice.Finding] {
+        var findings: [ScrubbedSlice.Finding] = []
+        var next: ScrubPlace? = ScrubPlace(before: 0)
+        while let place = next {
+            let done = Box<Result<ScrubbedSlice, RaftLogError>>()
+            harness.directory.scrub(1001, from: place, through: 1_000, bytesMax: 1 << 20) {
+                done.set($0)
+            }
+            harness.run()
+            let slice = try #require(done.value).get()
+            if let finding = slice.finding { findings.append(finding) }
+            next = slice.next
+        }
+        return findings
+    }
+
+    private static func damagedOffsets(_ findings: [ScrubbedSlice.Finding]) -> [Range<Offset>] {
+        findings.compactMap { finding -> Range<Offset>? in
+            guard case .damage(.baseDamaged(let damage)) = finding else { return nil }
+            return damage.baseOffset..<damage.nextOffset
+        }
+    }
+
     @Test(arguments: [true, false], [true, false])
     func `no record is lost, and the next cleaning works`(isAlone: Bool, restarts: Bool) throws {
         for first in 0..<Self.rowCount {
@@ -273,21 +296,31 @@ import Testing
         let (harness, path) = try Self.thinned(isAlone: true)
         for number in [6, 9] { try Self.destroy(batches: number..<number + 1, in: harness) }
         Self.damage(rows: 6..<Self.rowCount, of: path, in: harness)
-        var ends: [Offset] = []
-        var next: ScrubPlace? = ScrubPlace(before: 0)
-        while let place = next {
-            let done = Box<Result<ScrubbedSlice, RaftLogError>>()
-            harness.directory.scrub(1001, from: place, through: 1_000, bytesMax: 1 << 20) {
-                done.set($0)
-            }
-            harness.run()
-            let slice = try #require(done.value).get()
-            if case .damage(.baseDamaged(let damage))? = slice.finding {
-                ends.append(damage.nextOffset)
-            }
-            next = slice.next
-        }
-        #expect(ends == [30])
+        #expect(Self.damagedOffsets(try Self.scrubbed(harness)).map(\.upperBound) == [30])
+    }
+
+    @Test(arguments: [0..<0, 0..<4, 3..<7, 6..<10], [true, false])
+    func `a scrub writes rows again, and calls no whole batch damaged`(
+        rows: Range<Int>,
+        isAlone: Bool
+    ) throws {
+        let (harness, path) = try Self.thinned(isAlone: isAlone)
+        let sound = harness.files.contents(of: path)
+        if rows.lowerBound == 0 { #expect(harness.files.flipBit(of: path, at: 20 * 8)) }
+        Self.damage(rows: rows, of: path, in: harness)
+        let findings = try Self.scrubbed(harness)
+        #expect(findings.count == 1 && Self.damagedOffsets(findings).isEmpty)
+        #expect(try Self.scrubbed(harness).isEmpty)
+        #expect(harness.files.contents(of: path) == sound)
+    }
+
+    @Test func `a scrub names only the destroyed stretch among lost rows`() throws {
+        let (harness, path) = try Self.thinned(isAlone: true)
+        // These have the offsets 14 to 17; those around them end at 12 and begin at 20.
+        try Self.destroy(batches: 4..<6, in: harness)
+        Self.damage(rows: 1..<9, of: path, in: harness)
+        let stretch = Offset(12)..<Offset(20)
+        #expect(Self.damagedOffsets(try Self.scrubbed(harness)) == [stretch])
     }
 
     @Test func `rows that the disk refuses to read are made again`() throws {

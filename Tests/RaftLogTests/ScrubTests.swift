@@ -92,7 +92,7 @@ import Testing
             #expect(findings == [])
             #expect(bytes > 15 * 64)
         }
-        for path in try CleaningTests.baseFiles(harness) {
+        for path in try CleaningTests.baseFiles(harness) where path.hasSuffix(".log") {
             let sound = try #require(harness.files.contents(of: path))
             harness.files.flipBit(of: path, at: 1500)
             let found = try scrub(harness, bytesMax: 200).findings
