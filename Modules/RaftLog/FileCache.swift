@@ -28,10 +28,13 @@ final class FileCache: Sendable {
     ///
     /// A read wants only a few hundred rows. But to verify one, all rows of its gap must be made.
     let madeRows = Mutex<(segment: UInt64, rows: [EntryRow])?>(nil)
-    /// The same for short gaps with side payloads: each costs a search of the whole side file.
+    /// The same for short gaps with long batches, or with side payloads: each of these costs a
+    /// search of the whole side file.
     let madeShortGaps = Mutex<[GapKey: [EntryRow]]>([:])
     /// So many of them are kept: 2 MiB if each is a block of the disk, and 16 MiB at most.
     static let shortGapsMax = 512
+    /// Costly gaps whose rows could not be made, although the disk gave everything; as many.
+    let lostGaps = Mutex<[GapKey: RowGap]>([:])
     /// Where the files are.
     let store: any FileStore
     private let countMax: Int
@@ -48,6 +51,7 @@ final class FileCache: Sendable {
     func forget(_ prefix: String) {
         madeRows.withLock { $0 = nil }
         madeShortGaps.withLock { $0 = [:] }
+        lostGaps.withLock { $0 = [:] }
         let forgotten = state.withLock { state in
             let forgotten = state.files.filter { $0.value.file.path.hasPrefix(prefix) }
             for key in forgotten.keys { state.files[key] = nil }

@@ -327,7 +327,11 @@ extension LogDirectory {
     ) {
         let isEnough = { @Sendable (view: GroupView) in view.written.nextOffset > from }
         let body = { @Sendable (reader: SegmentReader) throws(RaftLogError) in
-            try reader.batchesFromBase(from: from, below: below, maxBytes: maxBytes)
+            try reader.rememberingLostGaps.batchesFromBase(
+                from: from,
+                below: below,
+                maxBytes: maxBytes
+            )
         }
         read(group, until: isEnough, body, completion: completion)
     }
@@ -344,7 +348,7 @@ extension LogDirectory {
     ) {
         let isEnough = { @Sendable (view: GroupView) in view.written.index >= from }
         let body = { @Sendable (reader: SegmentReader) throws(RaftLogError) -> [Entry] in
-            try reader.durableEntries(from: from, to: to, maxBytes: maxBytes)
+            try reader.rememberingLostGaps.durableEntries(from: from, to: to, maxBytes: maxBytes)
         }
         read(group, until: isEnough, body, completion: completion)
     }

@@ -208,7 +208,7 @@ extension RowGap {
     }
 
     /// Where the batches end behind the gap, if that is known.
-    fileprivate var logEndAfter: UInt64? {
+    var logEndAfter: UInt64? {
         guard case .followed(let row) = end, !row.flags.contains(.side) else { return nil }
         return row.position
     }

@@ -30,17 +30,12 @@ extension SegmentReader {
                 rows.append(row)
             } else if makesRows, let gap = try gap(around: entry, after: rows.last, in: span) {
                 // The rows behind the gap follow in the next round.
-                let whole = view.isBase ? madeInBase(gap, in: span) : madeOnce(gap, in: span)
-                // A lost row cannot stand for so many offsets.
-                guard whole != nil || gap.offsetCount != nil else {
+                guard let all = allRows(of: gap, in: span) else {
                     throw damaged(
                         source(span, "entries").path,
                         "the row of entry \(entry) is wrong"
                     )
                 }
-                let all =
-                    whole ?? madeAroundDamage(gap, in: span)
-                    ?? madeInBaseAroundDamage(gap, in: span) ?? gap.lostRows
                 let wanted = all.dropFirst(Int(entry - gap.first))
                 rows.append(contentsOf: wanted.prefix(count - rows.count))
                 break
@@ -161,29 +156,6 @@ extension SegmentReader {
     func madeEnd(of span: GroupView.Span) throws(RaftLogError) -> [EntryRow] {
         guard let gap = try gap(around: span.last, after: nil, in: span) else { return [] }
         return made(gap, in: span) ?? []
-    }
-
-    /// The rows of a gap; those that were costly to make are kept, and used while they fit it.
-    private func madeOnce(_ gap: RowGap, in span: GroupView.Span) -> [EntryRow]? {
-        if let (segment, rows) = files.madeRows.withLock({ $0 }), segment == span.id,
-            gap.isFilled(by: rows)
-        {
-            return rows
-        }
-        let key = FileCache.GapKey(segment: span.id, first: gap.first)
-        if let rows = files.madeShortGaps.withLock({ $0[key] }), gap.isFilled(by: rows) {
-            return rows
-        }
-        guard let rows = made(gap, in: span) else { return nil }
-        if rows.count > Self.rowsAtOnce {
-            files.madeRows.withLock { $0 = (span.id, rows) }
-        } else if rows.contains(where: { $0.flags.contains(.side) }) {
-            files.madeShortGaps.withLock { gaps in
-                if gaps.count >= FileCache.shortGapsMax { gaps = [:] }
-                gaps[key] = rows
-            }
-        }
-        return rows
     }
 
     /// The rows of a gap, made of what is around them; nil if that does not fit together.
@@ -313,13 +285,15 @@ extension SegmentReader {
         do throws(RaftLogError) {
             var (first, last) = (span.first, span.last)
             var reason = "its frame of the write-ahead log was damaged"
+            var lostGap: RowGap?
             if try stored(from: row.index, count: 1, in: span)[0] == nil,
                 let gap = try gap(around: row.index, after: nil, in: span)
             {
                 (first, last) = (gap.first, gap.last)
                 reason = DamagedEntry.lostRows
+                lostGap = gap
             }
-            let mayBeWhole = !staysLost(row, in: span)
+            let mayBeWhole = !staysLost(row, of: lostGap, in: span)
             if mayBeWhole { reason = "reading its row, or what could tell it, has failed" }
             let end = try rows(from: last, count: 1, in: span)[0]
             let path = source(span, "entries").path
@@ -402,9 +376,9 @@ extension SegmentReader {
 }
 
 /// Consecutive entries whose rows are damaged, between places that are known.
-struct RowGap {
+struct RowGap: Equatable {
     /// What is known behind them.
-    enum End {
+    enum End: Equatable {
         case followed(by: EntryRow)
         /// At the end of a segment.
         case place(LogPoint)

@@ -18,6 +18,10 @@ struct SegmentReader {
     var takesMissingForDamage = false
     /// Is told of each use of a file: a job of many reads takes long on a disk that is only slow.
     var thread: (any DiskExecutor)?
+    /// Whether a costly gap that was found to be lost is not searched again.
+    ///
+    /// Only for reads that are repeated often, and that give nothing up.
+    var remembersLostGaps = false
 
     /// How many rows are read at once.
     static let rowsAtOnce = 512

@@ -159,6 +159,67 @@ import Testing
         #expect(all.reads < 2 * one.reads)
     }
 
+    /// An only copy with 600 batches in one segment; the rows of all but the outer ones are zeros.
+    private func withLongGap(damaging places: [Int]) throws -> Harness {
+        var options = Harness.options
+        options.segmentBytesMax = 1 << 20
+        let harness = try Harness(options: options)
+        let log = try harness.create(1001, isAlone: true)
+        try harness.append(log, term: 1, [nil], commit: 1)
+        for first in stride(from: 0, to: 600, by: 20) {
+            let batches: [BatchPayload?] = try (first..<first + 20).map { try sealed($0) }
+            try harness.append(log, term: 1, batches, commit: log.lastIndex)
+        }
+        try harness.close()
+        let again = try Harness(harness.files, options: options)
+        again.run()
+        let rows = try path(again.files, ".entries")
+        var bytes = try #require(again.files.contents(of: rows))
+        let start = Int(SegmentPath.rowPosition(3, first: 1))
+        for place in start..<start + 598 * EntryRow.diskBytes { bytes[place] = 0 }
+        #expect(again.files.replaceContents(of: rows, with: bytes))
+        try flip(places, again)
+        return again
+    }
+
+    private func flip(_ batches: [Int], _ harness: Harness) throws {
+        let path = try self.path(harness.files, ".log")
+        for place in batches {
+            #expect(harness.files.flipBit(of: path, at: (place * 100 + 80) * 8))
+        }
+    }
+
+    @Test(arguments: [[500], [500, 501]])
+    func `a long gap with damaged batches is not searched at each read`(places: [Int]) throws {
+        let harness = try withLongGap(damaging: places)
+        let isLost = places.count > 1
+        #expect(((try? read(harness, 100)?.get()) == nil) == isLost)
+        let before = harness.files.readCount
+        #expect(((try? read(harness, 100)?.get()) == nil) == isLost)
+        #expect(harness.files.readCount - before < 200)
+    }
+
+    @Test func `a long gap is not remembered as lost while the disk refuses it`() throws {
+        let harness = try withLongGap(damaging: [])
+        let batches = try path(harness.files, ".log")
+        harness.files.breakSector(of: batches, at: 20_000)
+        #expect((try? read(harness, 100)?.get()) == nil)
+        // The bad sector moves behind the end of the file.
+        harness.files.breakSector(of: batches, at: 1 << 30)
+        #expect(try read(harness, 100)?.get().count == 1)
+    }
+
+    @Test func `a scrub finds that a remembered gap has become whole`() throws {
+        let harness = try withLongGap(damaging: [500, 501])
+        #expect((try? read(harness, 100)?.get()) == nil)
+        try flip([500, 501], harness)
+        harness.directory.scrub(1001, from: ScrubPlace(before: 0), through: 600, bytesMax: 9_000) {
+            _ in
+        }
+        harness.run()
+        #expect(try read(harness, 503)?.get().count == 1)
+    }
+
     /// The rows of the offsets 4 to 15 cannot be made; the batch with time n has offset 2n.
     @Test(arguments: [(0, 1), (2, 1), (16, 8), (16, 10)])
     func `refused batches fail no search that cannot end in them`(first: Int, time: Int) throws {
