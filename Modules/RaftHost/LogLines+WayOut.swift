@@ -17,11 +17,6 @@ extension LogLines {
                 \(replica.directory.path) --group \(replica.id) --values --json > FILE. \(trim)
                 """
         }
-        guard entry.goesOnlyWithSegment else { return trim }
-        let segment = """
-            New copies are filled only when its whole segment is deleted; see A BROKEN DISK in \
-            martlet-operations(7)
-            """
-        return entry.nextOffset > entry.baseOffset ? "\(segment). \(trim)" : segment
+        return trim
     }
 }

@@ -324,7 +324,7 @@ extension Replica {
         else { return }
         let bound = NIOLoopBound(self, eventLoop: manager.eventLoop)
         let loop = manager.eventLoop
-        directory.hideEntries(of: id, through: last) { _ in
+        directory.hideEntries(of: log, through: last) { _ in
             loop.execute {
                 let replica = bound.value
                 guard !replica.isStopped, !replica.isSuspect else { return }

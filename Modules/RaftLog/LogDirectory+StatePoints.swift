@@ -321,23 +321,31 @@ extension LogDirectory {
 
     /// Lets a group's log begin after an applied entry until the process ends; no file changes.
     ///
-    /// The group's log hears of it by itself the next time it is used. Nothing happens if the
-    /// running hash after the entry is not known.
+    /// The log hears of it by itself the next time it is used. If the entry's row is lost, the
+    /// next row tells the running hash there. Nothing happens if that one is lost, too.
     ///
+    /// - Thread: the log's event loop.
     /// - Parameter completion: called on the housekeeper's thread.
     public func hideEntries(
-        of group: RaftGroupID,
+        of log: GroupLog,
         through index: LogIndex,
         completion: @escaping @Sendable (Result<Void, RaftLogError>) -> Void
     ) {
+        let group = log.identity.group
         guard let store = writer.store(of: group) else {
             return completion(.failure(.unknownGroup(group)))
         }
+        // The term in a lost row is a guess. New replicas keep the one that they are told, and
+        // after its next start this log must tell them the same.
+        let term = try? log.term(at: index)
         let body = { @Sendable (reader: SegmentReader) throws(RaftLogError) -> Void in
             let row = try reader.row(at: index)
-            if row.isKnown { store.beginning.publish(start: LogPoint(after: row)) }
+            if row.isKnown { return store.beginning.publish(start: LogPoint(after: row)) }
+            let next = try reader.row(at: index + 1)
+            guard let place = LogPoint(before: next, term: term) else { return }
+            store.beginning.publish(start: place)
         }
-        let isEnough = { @Sendable (view: GroupView) in view.written.index >= index }
+        let isEnough = { @Sendable (view: GroupView) in view.written.index > index }
         read(group, on: writer.background, until: isEnough, body, completion: completion)
     }
 

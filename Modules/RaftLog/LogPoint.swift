@@ -29,6 +29,21 @@ public struct LogPoint: Equatable, Sendable {
         )
     }
 
+    /// The place before an entry, which the running hash after it tells; nil if that is not known.
+    ///
+    /// - Parameter term: that of the entry before the place.
+    init?(before row: EntryRow, term: Term?) {
+        guard let term, !row.flags.contains(.lost) else { return nil }
+        let chain = Chain.previous(
+            before: row.chain,
+            term: row.term,
+            index: row.index,
+            type: row.typeCode,
+            payloadCRC: row.payloadCRC
+        )
+        self.init(index: row.index - 1, term: term, chain: chain, nextOffset: row.baseOffset)
+    }
+
     func write(to writer: inout ByteWriter) {
         writer.put(index.rawValue)
         writer.put(term.rawValue)

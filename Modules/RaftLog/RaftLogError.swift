@@ -19,8 +19,6 @@ public struct DamagedEntry: Equatable, Sendable {
     public let reason: String
     /// Whether the disk has only refused to read it, which may pass: it must not be given up.
     public let mayBeWhole: Bool
-    /// Whether the log cannot begin right behind it, since the running hash there is lost, too.
-    public let goesOnlyWithSegment: Bool
 
     /// The reason if there is no file.
     static let missingFile = "the file is missing"
@@ -45,7 +43,6 @@ public struct DamagedEntry: Equatable, Sendable {
         last = row.index
         baseOffset = row.baseOffset
         nextOffset = row.nextOffset
-        goesOnlyWithSegment = !row.isKnown
         self.path = path
         self.reason = reason
         self.mayBeWhole = mayBeWhole
@@ -63,8 +60,7 @@ public struct DamagedEntry: Equatable, Sendable {
             nextOffset: nextOffset,
             path: path,
             reason: reason,
-            mayBeWhole: mayBeWhole,
-            goesOnlyWithSegment: goesOnlyWithSegment
+            mayBeWhole: mayBeWhole
         )
     }
 
@@ -75,10 +71,8 @@ public struct DamagedEntry: Equatable, Sendable {
         nextOffset: Offset,
         path: String,
         reason: String,
-        mayBeWhole: Bool = false,
-        goesOnlyWithSegment: Bool = false
+        mayBeWhole: Bool = false
     ) {
-        self.goesOnlyWithSegment = goesOnlyWithSegment
         self.index = index
         self.last = last
         self.baseOffset = baseOffset

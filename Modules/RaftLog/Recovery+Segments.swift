@@ -372,20 +372,3 @@ extension Recovery {
         }
     }
 }
-
-extension LogPoint {
-    /// The place before an entry, which the running hash after it tells; nil if that is not known.
-    ///
-    /// - Parameter term: that of the entry before the place.
-    fileprivate init?(before row: EntryRow, term: Term?) {
-        guard let term, !row.flags.contains(.lost) else { return nil }
-        let chain = Chain.previous(
-            before: row.chain,
-            term: row.term,
-            index: row.index,
-            type: row.typeCode,
-            payloadCRC: row.payloadCRC
-        )
-        self.init(index: row.index - 1, term: term, chain: chain, nextOffset: row.baseOffset)
-    }
-}

@@ -245,8 +245,7 @@ import Testing
         }
         let line = try #require(broker.log.texts.first { $0.contains("no records") })
         #expect(line.contains("readers go on, but new copies stop there"))
-        #expect(line.contains("its whole segment") == isRowLost)
-        #expect(line.contains("martlet topic trim") != isRowLost)
+        #expect(line.contains("martlet topic trim"))
         try await broker.stop()
     }
 

@@ -58,7 +58,7 @@ extension DamagedReplicaTests {
         let damaged = cluster.hosts.filter { $0 !== leader }.prefix(2)
         for host in damaged { try killAndDamage(host, cluster) }
         for replica in cluster.hosts.compactMap({ cluster.replica($0) }) {
-            replica.directory.hideEntries(of: 1001, through: 6) { _ in }
+            replica.directory.hideEntries(of: replica.log, through: 6) { _ in }
             cluster.settle()
             replica.log.adoptBeginning()
         }
@@ -83,7 +83,7 @@ extension DamagedReplicaTests {
         leader.proposeConfChange(exchange) { _ in }
         try #require(cluster.run { !leader.members.contains(former.node) })
         try #require(cluster.run { cluster.replica(newcomer)?.applied == leader.applied })
-        leader.directory.hideEntries(of: 1001, through: 6) { _ in }
+        leader.directory.hideEntries(of: leader.log, through: 6) { _ in }
         cluster.settle()
         leader.log.adoptBeginning()
 

@@ -61,7 +61,7 @@ extension DamagedReplicaTests {
         for host in others {
             let replica = try #require(cluster.replica(host))
             try #require(cluster.run { replica.applied > 6 })
-            replica.directory.hideEntries(of: 1001, through: 6) { _ in }
+            replica.directory.hideEntries(of: replica.log, through: 6) { _ in }
             cluster.settle()
             replica.log.adoptBeginning()
         }

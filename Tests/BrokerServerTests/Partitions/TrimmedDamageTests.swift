@@ -1,0 +1,73 @@
+import Disk
+import KafkaProtocol
+import Model
+import NIOCore
+import RaftHost
+import RaftLog
+import Testing
+
+@testable import BrokerServer
+
+/// After a trim, an only copy's log begins behind what it has lost: new copies are filled from
+/// there.
+@Suite struct TrimmedDamageTests {
+    private func ask<Value: Sendable>(
+        _ broker: TestBroker,
+        _ body: @escaping @Sendable (Partition) -> Value?
+    ) async throws -> Value {
+        let value = try await broker.reference.run {
+            $0.shard.table.partition("t", 0).flatMap(body)
+        }
+        return try #require(value)
+    }
+
+    private func wipe(_ range: Range<Int>, of ending: String, in files: MemoryFiles) throws {
+        let path = try #require(files.paths.first { $0.hasSuffix(ending) })
+        var bytes = try #require(files.contents(of: path))
+        for place in range { bytes[place] = 0 }
+        #expect(files.replaceContents(of: path, with: bytes))
+    }
+
+    /// Writes eight records, and starts again without the batches and rows of the offsets 2 to 4.
+    private func damaged(_ first: TestBroker) async throws -> TestBroker {
+        let client = try await first.client()
+        var rowEnds: [Int] = []
+        for sequence in Int32(0)..<8 {
+            let batch = testBatch(["value \(sequence)"], producer: (7, 0, sequence))
+            #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)
+            let index: LogIndex = try await ask(first) { $0.replica?.log.lastIndex }
+            // A file of rows has a header of 128 bytes.
+            rowEnds.append(128 + Int(index.rawValue) * EntryRow.diskBytes)
+        }
+        try await first.stop()
+        let size = testBatch(["value 0"], producer: (7, 0, 0)).readableBytes
+        try wipe(rowEnds[1]..<rowEnds[4], of: ".entries", in: first.files)
+        try wipe((2 * size)..<(5 * size), of: ".log", in: first.files)
+        let broker = try await TestBroker.start(after: first)
+        try await eventually { try await ask(broker) { $0.isConfirmedLeader } }
+        return broker
+    }
+
+    private func expectTrimHelps(_ broker: TestBroker) async throws {
+        let client = try await broker.client()
+        let lost = try await ServingTests.fetch(client, ServingTests.fetchRequest("t", 3))
+        #expect(lost.errorCode == KafkaError.corruptMessage.rawValue)
+        try await broker.reference.run { broker in
+            guard let partition = broker.shard.table.partition("t", 0) else { return }
+            partition.deleteRecords(before: 5) { _ in }
+        }
+        try await eventually("the log begins behind the damage") {
+            try await ask(broker) { $0.replica?.log.entriesStartOffset == 5 }
+        }
+        let later = try await ServingTests.fetch(client, ServingTests.fetchRequest("t", 5))
+        #expect(testValues(later.records) == ["value 5", "value 6", "value 7"])
+    }
+
+    @Test func `a trim helps if rows are lost with their batches`() async throws {
+        let first = try await TestBroker.start()
+        try await first.createTopic("t")
+        let broker = try await damaged(first)
+        try await expectTrimHelps(broker)
+        try await broker.stop()
+    }
+}
