@@ -283,8 +283,11 @@ extension RaftManager {
                 let manager = bound.value
                 let replica = manager.forgetting.removeFirst()
                 switch result {
-                // An idle log must know where it begins.
-                case .success: replica.log.adoptBeginning()
+                case .success:
+                    // An idle log must know where it begins.
+                    replica.log.adoptBeginning()
+                    // Cleaned records may have been in the way until now.
+                    if !replica.isStopped { replica.leaveDeletedDamageBehind() }
                 case .failure: manager.failedToForget.insert(replica.id)
                 }
                 manager.forgetNext()

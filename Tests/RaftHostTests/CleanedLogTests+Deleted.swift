@@ -2,10 +2,10 @@ import Disk
 import LogCapture
 import Model
 import Raft
-import RaftLog
 import Testing
 
 @testable import RaftHost
+@testable import RaftLog
 
 extension CleanedLogTests {
     @Test func `damage in all copies holds up nothing once its records are deleted`() throws {
@@ -24,6 +24,26 @@ extension CleanedLogTests {
         for host in hosts { host.machines[1001]?.firstOffset = 33 }
         #expect(cluster.run(ticks: 2_000) { replicas.allSatisfy { !$0.isBaseDamaged } })
         for host in hosts { #expect(try offsets(cluster, host).suffix(3) == [33, 36, 39]) }
+    }
+
+    @Test func `one trim frees an only copy of cleaned records and of damage behind them`() throws {
+        let (cluster, leader) = try started(voters: 1)
+        let replica = try #require(cluster.replica(leader))
+        let machine = try #require(leader.machines[1001])
+        replica.propose(batch("lost"), .committed) { _ in }
+        try #require(cluster.run { replica.highWatermark == 41 })
+        let row = try #require(replica.appliedRow)
+        replica.propose(batch("later"), .committed) { _ in }
+        try #require(cluster.run { replica.highWatermark == 42 })
+        replica.readFailed(.entryDamaged(DamagedEntry(row, path: "0.log", reason: "wrong")))
+        try #require(replica.lacksEntries)
+        machine.hasBlankState = true
+        machine.firstOffset = 41
+        replica.forgetRecords()
+        #expect(cluster.run { !replica.lacksEntries })
+        let newcomer = try join(cluster, leader)
+        #expect(hasAll(cluster, newcomer, of: leader))
+        #expect(try offsets(cluster, newcomer) == [41])
     }
 
     @Test func `a read of entries that were just cleaned away logs no error`() throws {
