@@ -290,6 +290,24 @@ extension Replica {
         }
     }
 
+    /// The entries of the log that nobody has, as far as their records are deleted.
+    private var deletedDamage: [DamagedEntry] {
+        guard isDamaged || !repairs.told.isEmpty else { return [] }
+        let (first, others) = (stateMachine.firstOffset, max(1, members.count - 1))
+        let hopeless = repairs.entries.filter { $0.isHopeless(askedOf: others) }.map(\.damage)
+        return (hopeless + repairs.told.values).filter {
+            $0.nextOffset <= first && $0.last >= log.firstIndex
+        }
+    }
+
+    /// The entry after the last one that nobody has and whose records are deleted; 0 without any.
+    ///
+    /// New replicas wait until the state machine needs no entry before it.
+    public var deletedDamageEnd: LogIndex {
+        guard let last = deletedDamage.map(\.last).max() else { return 0 }
+        return last + 1
+    }
+
     /// Lets the log begin behind entries that nobody has, once their records are deleted.
     ///
     /// Otherwise no other replica could be filled until their whole segment has gone. The files
@@ -301,12 +319,8 @@ extension Replica {
     func leaveDeletedDamageBehind() {
         guard isDamaged || !repairs.told.isEmpty, !isSuspect, !log.hasCleanedRecords else { return }
         let (first, dispensable) = (stateMachine.firstOffset, lastDispensableEntry)
-        let others = max(1, members.count - 1)
-        let hopeless = repairs.entries.filter { $0.isHopeless(askedOf: others) }.map(\.damage)
-        let deleted = (hopeless + repairs.told.values).filter {
-            $0.nextOffset <= first && $0.last <= dispensable
-        }
-        guard let damage = deleted.max(by: { $0.last < $1.last }), damage.last >= log.firstIndex,
+        let deleted = deletedDamage.filter { $0.last <= dispensable }
+        guard let damage = deleted.max(by: { $0.last < $1.last }),
             damage.last > repairs.leftBehind ?? 0,
             stateMachine.blankState(after: damage.last, at: damage.nextOffset, from: first) != nil
         else { return }

@@ -38,6 +38,8 @@ final class DelayLeader {
     private var claimSecondsLeft = 0
     /// When this leader last moved messages; Unix milliseconds.
     var lastMove: Int64?
+    /// Up to where damage has been a reason for a move.
+    private var lastDamageEnd: LogIndex = 0
     /// Asks how many bytes are free on a replica's disk; tests give another answer.
     var diskBytesFree: (Replica) -> Int = { $0.diskBytesFree }
     /// The last applied entry when the disks were found full; nil while they have room.
@@ -200,13 +202,18 @@ extension DelayLeader {
     ///
     /// So that this costs no more than the writing of records, it waits until as many bytes have
     /// come as are held, or for an hour. Full disks cannot wait, since only a move frees them.
+    /// Nor can new replicas, which get no entry from before deleted damage.
     private func moveIfDue() {
         guard let replica = partition.replica else { return }
         fullSince = replica.takesClientRecords ? nil : fullSince ?? replica.applied
         let start = movesForCleaning ? partition.highWatermark : partition.history.start
-        guard !isMoving, let end = held.segmentEnd(notAfter: start),
-            let oldest = held.messages.oldestEntry, oldest < end
-        else { return }
+        let damageEnd = replica.deletedDamageEnd
+        let end = max(held.segmentEnd(notAfter: start) ?? 0, damageEnd)
+        guard !isMoving, let oldest = held.messages.oldestEntry, oldest < end else { return }
+        if damageEnd > lastDamageEnd {
+            lastDamageEnd = damageEnd
+            lastMove = nil
+        }
         let now = service.now()
         // What was moved since the disks are full would win nothing by another move.
         let isUrgent = fullSince.map { oldest <= $0 } ?? false

@@ -41,8 +41,10 @@ extension Partition {
     /// The replica by itself looks for such files only when the first offset has risen.
     func forgetEntries() {
         guard let replica else { return }
+        // Also without any record to forget: damage may have stayed only for a held message.
+        replica.forgetRecords()
         guard history.start == replica.log.entriesStartOffset, !replica.log.hasCleanedRecords
-        else { return replica.forgetRecords() }
+        else { return }
         // The notes of a segment that has just ended may be older than this process.
         let hasNotes = noteBytes > 0 || delays != nil || cleaning.noteSegments.bytes > 0
         guard hasNotes || isDamagedCoordinator, let loop = observer?.eventLoop else { return }

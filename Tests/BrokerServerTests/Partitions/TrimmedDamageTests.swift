@@ -70,4 +70,18 @@ import Testing
         try await expectTrimHelps(broker)
         try await broker.stop()
     }
+
+    @Test func `a delayed message from before the damage is moved behind it`() async throws {
+        let first = try await TestBroker.start()
+        try await first.createTopic("t", configs: ["martlet.delay.enable": "true"])
+        let client = try await first.client()
+        let batch = try SampleRecord.batch([SampleRecord("a", ["martlet-delay": "1h"])])
+        #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)
+        let broker = try await damaged(first)
+        try await expectTrimHelps(broker)
+        let needed: LogIndex = try await ask(broker) { $0.firstNeededEntry }
+        let start: LogIndex = try await ask(broker) { $0.replica?.log.firstIndex }
+        #expect(needed >= start)
+        try await broker.stop()
+    }
 }
