@@ -35,18 +35,28 @@ public final class LogPipeline: Sendable {
         var unreportedAudit: UInt64 = 0
         var limit: EventLimit
         var refusals: RefusalLimit
+        /// Counts by itself, or a client could hide its refusals behind what it is allowed to do.
+        var progress: RefusalLimit
 
         /// When the logger thread has to report what the limits have left out.
         var nextReport: ContinuousClock.Instant? {
-            guard let one = limit.nextReport else { return refusals.nextReport }
-            return refusals.nextReport.map { min($0, one) } ?? one
+            Self.earlier(limit.nextReport, Self.earlier(refusals.nextReport, progress.nextReport))
+        }
+
+        private static func earlier(
+            _ one: ContinuousClock.Instant?,
+            _ other: ContinuousClock.Instant?
+        ) -> ContinuousClock.Instant? {
+            guard let one, let other else { return one ?? other }
+            return min(one, other)
         }
 
         /// Whether the limits let a line pass.
         mutating func admits(_ entry: LogEntry, _ event: AuditEvent?) -> Bool {
             switch event {
             case .change: true
-            case .refusal, .progress: refusals.admits(entry, at: .now)
+            case .refusal: refusals.admits(entry, at: .now)
+            case .progress: progress.admits(entry, at: .now)
             case nil: limit.admits(entry, at: .now)
             }
         }
@@ -86,7 +96,7 @@ public final class LogPipeline: Sendable {
         self.sink = sink
         self.entriesMax = entriesMax
         self.auditEntriesMax = auditEntriesMax
-        queue = Mutex(Queue(limit: limit, refusals: refusals))
+        queue = Mutex(Queue(limit: limit, refusals: refusals, progress: refusals))
         levelPosition = Atomic(Self.position(of: level))
         NamedThread.start(name: "logger") { [self] in run() }
     }
@@ -171,6 +181,7 @@ public final class LogPipeline: Sendable {
         queue.withLock { queue in
             queue.items += queue.limit.lastReports().map(Item.entry)
             queue.items += queue.refusals.lastReports().map(Item.entry)
+            queue.items += queue.progress.lastReports().map(Item.entry)
         }
         if flush(timeout: timeout) { sink.settle(timeout: timeout) }
         queue.withLock { $0.isClosed = true }
@@ -184,6 +195,7 @@ public final class LogPipeline: Sendable {
                 var items = queue.items
                 items += queue.limit.reports(at: .now).map(Item.entry)
                 items += queue.refusals.reports(at: .now).map(Item.entry)
+                items += queue.progress.reports(at: .now).map(Item.entry)
                 queue.items = []
                 queue.auditCount = 0
                 let notices = Self.notices(queue.unreported, queue.unreportedAudit)

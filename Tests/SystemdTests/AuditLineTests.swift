@@ -115,6 +115,27 @@ private final class StuckSink: LogSink {
         #expect(sink.entries.map { $0.value(of: "MARTLET_COUNT") } == [nil, nil, "3"])
     }
 
+    @Test func `lines about offsets hide no refusal`() {
+        func line(_ event: MessageID, _ resource: String) -> LogEntry {
+            let fields: Logger.Metadata = [
+                "message-id": "\(event)", "MARTLET_PRINCIPAL": "User:eve",
+                "MARTLET_RESOURCE": "\(resource)", "MARTLET_EXISTS": "1",
+            ]
+            return LogEntry(level: .notice, message: resource, metadata: fields, label: "l")
+        }
+        let sink = StuckSink()
+        sink.release()
+        let limit = RefusalLimit(linesMax: 1, window: .seconds(3600))
+        let pipeline = LogPipeline(sink: sink, level: .info, entriesMax: 100, refusals: limit)
+        for number in 0...RefusalLimit.firstLinesMax {
+            pipeline.append(line(.offsetsChanged, "group \(number)"))
+        }
+        pipeline.append(line(.accessDenied, "topic harmless"))
+        pipeline.append(line(.accessDenied, "topic salaries"))
+        pipeline.close()
+        #expect(sink.entries.last?.message == "topic salaries")
+    }
+
     @Test func `who tries one name after the other is limited by the address`() {
         var limit = RefusalLimit(
             linesMax: 2,
