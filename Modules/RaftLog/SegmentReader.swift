@@ -20,7 +20,7 @@ struct SegmentReader {
     var thread: (any DiskExecutor)?
     /// Whether a costly gap that was found to be lost is not searched again.
     ///
-    /// Only for reads that are repeated often, and that give nothing up.
+    /// Only for reads that are repeated often. Whatever drops records from a file looks again.
     var remembersLostGaps = false
 
     /// How many rows are read at once.
