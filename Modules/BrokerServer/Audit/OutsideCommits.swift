@@ -74,10 +74,13 @@ extension ConsumerGroupCoordinator {
                 let from = before[place].map { " from \($0.offset)" } ?? ""
                 return "\(one.topic)-\(one.partition)\(from) to \(one.offset.offset)"
             }
+            // Beyond its limits the log takes the first line of each operation on a group.
+            // Consumers that come and go must not use up the line of a reset.
+            let isRewind = moves.contains { old, new in new.offset < (old?.offset ?? .min) }
             self.audit.offsetsSet(
                 details,
                 of: group,
-                operation: "OffsetCommit",
+                operation: isRewind ? "OffsetRewind" : "OffsetCommit",
                 by: requester,
                 hadOffsets: before.contains { $0 != nil }
             )

@@ -68,6 +68,8 @@ extension TestBroker {
             #"deleted group "g""#,
         ]
         #expect(broker.audited(.offsetsChanged) == expected)
+        let rewinds = broker.log.lines.filter { $0.metadata["MARTLET_OPERATION"] == "OffsetRewind" }
+        #expect(rewinds.map { $0.text.hasSuffix("from 90 to 5") } == [true])
         await consumer.close()
         await admin.close()
         try await broker.stop()
