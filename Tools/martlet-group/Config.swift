@@ -57,6 +57,10 @@ struct Config: ToolCommand {
         guard name != nil || reset.isEmpty else {
             throw ValidationError("--reset needs a group's name")
         }
+        // A name may hold "=", too, but hardly begins like one of the settings.
+        if let name, name.contains("="), name.hasPrefix("consumer.") || name.hasPrefix("share.") {
+            throw ValidationError("give the group's name before the setting")
+        }
     }
 
     func perform() async throws {

@@ -103,6 +103,7 @@ extension ClusterTests {
                 try await cluster.create("jobs", partitions: 2)
                 try await run("produce jobs --partition 0", input: "a\nb\nc\n")
                 #expect(try await run("group config q retention.ms=1").contains("no setting"))
+                #expect(try await run("group config share.a=1").contains("name before the setting"))
                 try await run("group config q share.auto.offset.reset=earliest")
                 try await run("group config q share.record.lock.duration.ms=2min")
                 #expect(try await run("group config q").contains(/duration.ms +120000 +set/))
