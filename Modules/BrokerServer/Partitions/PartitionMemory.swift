@@ -25,6 +25,7 @@ final class PartitionMemory {
     struct Load: Sendable {
         var partitions = 0
         var openTransactions = Amount()
+        /// As in `Partition.countedAborts`.
         var abortedTransactions = Amount()
         /// As in `ShareTable.load`.
         var shareRuns = Amount()
@@ -59,15 +60,17 @@ final class PartitionMemory {
     /// Counts anew, and names partitions that hold too much; once a second.
     func look() {
         var own = Load()
+        var remembered = 0
         for partition in shard.table.all {
             own.partitions += 1
             own.openTransactions.add(partition.producers.transactions.open.count)
-            own.abortedTransactions.add(partition.producers.transactions.aborted.count)
+            own.abortedTransactions.add(partition.countedAborts)
+            remembered += partition.producers.transactions.aborted.count
             // Only tables that have changed are counted again: there may be very many idle groups.
             if partition.shareLoad == nil { partition.shareLoad = partition.shares.load }
             own.shareRuns.add(partition.shareLoad ?? 0)
         }
-        abortsGauge.set(own.abortedTransactions.sum)
+        abortsGauge.set(remembered)
         let (number, counted) = (shard.others.number, own)
         let loads = shard.shared.limits.partitionLoads.withLock { loads -> [Load] in
             loads[number] = counted
@@ -76,9 +79,7 @@ final class PartitionMemory {
         all = Load()
         for load in loads { all.add(load) }
         // Aborted ones mostly grow for weeks, so the operator hears of them long before clients do.
-        let aborting = fullest(all.abortedTransactions, abortedMax / 2) {
-            $0.producers.transactions.aborted.count
-        }
+        let aborting = fullest(all.abortedTransactions, abortedMax / 2) { $0.countedAborts }
         let opening = fullest(all.openTransactions, openMax) {
             $0.producers.transactions.open.count
         }
@@ -96,8 +97,7 @@ final class PartitionMemory {
         if isTooMuch(open, of: all.openTransactions, limit: openMax) { return true }
         // Cleaning limits the aborted ones of a compacted log, and nobody could make them fewer.
         guard partition.compaction == nil else { return false }
-        let aborted = partition.producers.transactions.aborted.count
-        return isTooMuch(aborted, of: all.abortedTransactions, limit: abortedMax)
+        return isTooMuch(partition.countedAborts, of: all.abortedTransactions, limit: abortedMax)
     }
 
     /// Whether a partition that holds `own` has to refuse more.
@@ -125,5 +125,16 @@ final class PartitionMemory {
         guard amount.sum > limit else { return nil }
         guard let found = shard.table.all.max(by: { count($0) < count($1) }) else { return nil }
         return isAmongFullest(count(found), of: amount, limit: limit) ? found : nil
+    }
+}
+
+extension Partition {
+    /// How many of its aborted transactions count towards the broker's limit.
+    ///
+    /// A compacted log keeps `abortedKept` of them for ever, and no refusal makes them fewer. It
+    /// has more only while cleaning is behind.
+    fileprivate var countedAborts: Int {
+        let kept = compaction == nil ? 0 : TransactionHistory.abortedKept
+        return max(0, producers.transactions.aborted.count - kept)
     }
 }

@@ -32,6 +32,8 @@ struct TransactionHistory: Equatable, Sendable {
     /// How many aborted ones are remembered although their records are cleaned away.
     ///
     /// Damaged records are replaced by those of another replica, which may have cleaned less.
+    /// Only the length of a saved list tells that some were forgotten (`forgottenEnd`).
+    /// So a smaller number needs a feature level: older releases would take such records back.
     static let abortedKept = 100_000
 
     /// In the order of their first records.

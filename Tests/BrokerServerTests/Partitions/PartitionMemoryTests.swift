@@ -73,6 +73,32 @@ import Testing
         #expect(!refuses(full, producer: 4))
     }
 
+    @Test func `what compacted partitions keep for ever troubles and stops nobody`() throws {
+        let manual = try makeBroker()
+        defer { manual.close() }
+        let shard = manual.broker.shard
+        shard.transactionVerifier = ManualVerifier()
+        let plain = try makePartition("plain", at: manual)
+        let compacted = try makePartition("compacted", at: manual)
+        // Idle partitions make an equal part small: 16 at most.
+        for number in 0..<8 { manual.createTopic("idle\(number)") }
+        compacted.compaction = CompactionRules(
+            TopicConfigs([ConfigEntry("cleanup.policy", "compact")])
+        )
+        setAborted(30, in: plain)
+        setAborted(TransactionHistory.abortedKept, in: compacted)
+        shard.partitionMemory.look()
+        let kinds = shard.shared.limits.troubles.current().map(\.kind)
+        #expect(!kinds.contains(.transactions))
+        #expect(!refuses(plain, producer: 1))
+        #expect(shard.metrics.abortsRemembered.value == 100_030)
+        // Its cleaning is behind.
+        setAborted(TransactionHistory.abortedKept + 100, in: compacted)
+        shard.partitionMemory.look()
+        let trouble = Trouble.transactions(topic: "compacted", partition: 0)
+        #expect(shard.shared.limits.troubles.current().contains(trouble))
+    }
+
     @Test func `a neighbour of the fullest goes on until the sum is far beyond the limit`() throws {
         let manual = try makeBroker()
         defer { manual.close() }
