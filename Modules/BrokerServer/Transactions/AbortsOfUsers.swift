@@ -23,7 +23,7 @@ struct AbortsOfUsers {
         let start = history.aborted.first?.lastOffset ?? Offset(.max)
         for user in Array(offsets.keys) {
             let gone = offsets[user]?.firstPosition { $0 >= start } ?? 0
-            offsets[user]?.removeFirst(gone)
+            offsets[user]?.removeFirstAndShrink(gone)
             if count(of: user) == 0 { offsets[user] = nil }
         }
     }

@@ -86,10 +86,8 @@ struct TransactionHistory: Equatable, Sendable {
 
     /// Forgets the aborted ones that end before the log begins.
     mutating func trim(before start: Offset) {
-        let before = aborted.count
-        while let first = aborted.first, first.lastOffset < start { aborted.removeFirst() }
-        // A deque never gives memory back by itself.
-        if aborted.count < before / 2 { aborted = Deque(Array(aborted)) }
+        let count = aborted.firstIndex { $0.lastOffset >= start } ?? aborted.count
+        aborted.removeFirstAndShrink(count)
     }
 
     /// Forgets the aborted ones that end before an offset, except the latest `kept`.
@@ -98,7 +96,7 @@ struct TransactionHistory: Equatable, Sendable {
     mutating func forgetAborted(before end: Offset, keeping kept: Int) -> Bool {
         let count = min(aborted.count - kept, aborted.firstPosition { $0.lastOffset >= end })
         guard count > 0 else { return false }
-        aborted.removeFirst(count)
+        aborted.removeFirstAndShrink(count)
         return true
     }
 

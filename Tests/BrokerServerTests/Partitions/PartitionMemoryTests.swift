@@ -186,6 +186,35 @@ import Testing
         #expect(room(of: ShareDeliveries(at: 0)) == 2_000)
     }
 
+    @Test(arguments: [true, false])
+    func `aborted transactions that go one by one give their memory back`(isCleaned: Bool) {
+        var history = TransactionHistory()
+        for number in 0..<100 as Range<Int64> {
+            let first = Offset(2 * number)
+            history.begin(.init(producerID: 7, firstOffset: first, startTime: 0, bytesBefore: 0))
+            history.end(from: first, to: first + 1, isCommit: false)
+        }
+        // A deque does not tell its capacity, but a copy lies elsewhere.
+        func endAddress(of aborted: Deque<AbortedTransaction>) -> Int? {
+            aborted.withContiguousStorageIfAvailable { buffer -> Int in
+                let bytes = UnsafeRawBufferPointer(buffer)
+                return Int(bitPattern: bytes.baseAddress) + bytes.count
+            }
+        }
+        var copiedAt: [Int] = []
+        for number in 1...90 as ClosedRange<Int64> {
+            let before = endAddress(of: history.aborted)
+            if isCleaned {
+                _ = history.forgetAborted(before: Offset(2 * number), keeping: 0)
+            } else {
+                history.trim(before: Offset(2 * number))
+            }
+            if endAddress(of: history.aborted) != before { copiedAt.append(history.aborted.count) }
+        }
+        #expect(copiedAt == [63, 31, 15])
+        #expect(history.aborted.first?.firstOffset == 180)
+    }
+
     @Test func `finished records of a share group leave no memory behind`() {
         var deliveries = ShareDeliveries(at: 0)
         let offsets: [Int64] = Array(0..<1_000)
