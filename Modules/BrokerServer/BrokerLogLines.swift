@@ -345,24 +345,6 @@ enum BrokerLogLines {
         )
     }
 
-    static func recordsDeleted(
-        of partition: Partition,
-        by principal: Principal,
-        at peer: String,
-        _ logger: Logger
-    ) {
-        logger.notice(
-            """
-            \(principal) at \(peer) has deleted the records of partition \
-            \(partition.topic)-\(partition.id) before offset \(partition.logStartOffset)
-            """,
-            metadata: [
-                "MARTLET_PRINCIPAL": "\(principal)", "MARTLET_PEER": "\(peer)",
-                "MARTLET_TOPIC": "\(partition.topic)",
-            ]
-        )
-    }
-
     static func creationsPostponed(
         _ topics: Int,
         perSecond: Int,

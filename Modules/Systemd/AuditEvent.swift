@@ -6,6 +6,8 @@ public enum AuditEvent: Sendable {
     case refusal
     /// Offsets were changed or a transaction was ended; limited in the same way.
     case progress
+    /// Records were deleted, which cannot be undone; limited only like lines outside of the audit.
+    case deletion
 
     /// The field that every line about a change of the metadata has: the version that it made.
     public static let changeField = "MARTLET_CHANGE"
@@ -21,6 +23,8 @@ public enum AuditEvent: Sendable {
             || id == MessageID.transactionEndedByClient.description
         {
             self = .progress
+        } else if id == MessageID.recordsDeleted.description {
+            self = .deletion
         } else if id == MessageID.certificateTaken.description || field(Self.changeField) != nil {
             self = .change
         } else {

@@ -85,6 +85,8 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
     public static let offsetsChanged = MessageID("059e97b5a4db4027a22deec2744c702a")
     /// A client has ended a transaction that another one had begun.
     public static let transactionEndedByClient = MessageID("b67628309d6b433bb227ea189d447e2d")
+    /// A client has deleted the oldest records of a partition.
+    public static let recordsDeleted = MessageID("44d3432505ab4cfdb13163e5f038b32d")
     /// The Raft groups of a topic are being started.
     public static let raftGroupsStarting = MessageID("c915a14ea81744cea447f2e8aa04fce6")
     /// The Raft groups of a topic are being stopped.
@@ -179,7 +181,7 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
         controllerRemoved, brokerOnline, brokerOffline, brokerStopped, brokerRefused, topicCreated,
         topicGrows, topicDeleted, topicAltered, settingChanged, quotaChanged, userChanged,
         accessRulesChanged, loginRefused, accessDenied, offsetsChanged, transactionEndedByClient,
-        raftGroupsStarting, raftGroupsStopping,
+        recordsDeleted, raftGroupsStarting, raftGroupsStopping,
         raftGroupStarted, raftGroupStopped, raftGroupKept, reassignmentStarted,
         reassignmentFinished, replicaReplaced, partitionRecovered, leaderElected, leaderLost,
         quorumLost, logTruncated, replicaSuspect, replicaOutgrown, logFileDamaged, entryDamaged,

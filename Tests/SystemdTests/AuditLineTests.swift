@@ -115,6 +115,19 @@ private final class StuckSink: LogSink {
         #expect(sink.entries.map { $0.value(of: "MARTLET_COUNT") } == [nil, nil, "3"])
     }
 
+    @Test func `deleted records belong to the audit, and the limit of refusals hides none`() {
+        let entry = refusal("User:eve", at: "10.0.0.9", .recordsDeleted)
+        let kind = AuditEvent { entry.value(of: $0) }
+        #expect(kind == .deletion)
+        let sink = StuckSink()
+        sink.release()
+        let limit = RefusalLimit(linesMax: 2, window: .seconds(3600))
+        let pipeline = LogPipeline(sink: sink, level: .info, entriesMax: 100, refusals: limit)
+        for _ in 0..<5 { pipeline.append(entry) }
+        pipeline.close()
+        #expect(sink.entries.count == 5)
+    }
+
     @Test func `lines about offsets hide no refusal`() {
         func line(_ event: MessageID, _ resource: String) -> LogEntry {
             let fields: Logger.Metadata = [

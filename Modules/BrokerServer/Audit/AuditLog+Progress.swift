@@ -68,6 +68,14 @@ extension AuditLog {
         tell(.transactionEndedByClient, what, "WriteTxnMarkers", .topic(topic), by: requester)
     }
 
+    /// A partition has lost all records before the one that is its first now.
+    func recordsDeleted(of partition: Partition, by requester: Requester) {
+        let name = "\(partition.topic)-\(partition.id)"
+        let start = partition.logStartOffset
+        let what = "deleted the records of partition \(name) before offset \(start)"
+        tell(.recordsDeleted, what, "DeleteRecords", .topic(partition.topic), by: requester)
+    }
+
     private static func list(_ details: [String]) -> String {
         let rest = details.count > detailsMax ? " and \(details.count - detailsMax) more" : ""
         return details.prefix(detailsMax).joined(separator: ", ") + rest
@@ -89,6 +97,7 @@ extension AuditLog {
             "MARTLET_ADDRESS": "\(address)", "MARTLET_OPERATION": "\(operation)",
             "MARTLET_RESOURCE": "\(name)",
         ]
+        if resource.kind == .topic { fields["MARTLET_TOPIC"] = "\(resource.name)" }
         if exists { fields[AuditEvent.existsField] = "1" }
         logger.notice("\(requester.principal) at \(address) has \(what)", metadata: fields)
     }

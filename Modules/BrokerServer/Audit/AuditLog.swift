@@ -3,7 +3,7 @@ import Metadata
 public import Model
 import Systemd
 
-/// Says in the journal which clients were refused, and who has changed offsets or transactions.
+/// Says in the journal which clients were refused, and who has changed something at a broker.
 ///
 /// No log level hides these lines, and other lines do not take their place. A client that is
 /// refused again and again is logged a few times a minute, and then counted; the log pipeline does

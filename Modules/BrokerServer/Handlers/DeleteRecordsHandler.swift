@@ -46,7 +46,7 @@ enum DeleteRecordsHandler {
             if missing == 0 { request.connection.reserve(-bytes) }
             pending.settle(place, result)
         }
-        let client = (request.principal, request.connection.peer)
+        let client = request.requester
         var place = 0
         for topic in body.topics {
             let hosted = broker.hostedTopic(topic.name, request.connection)
@@ -92,7 +92,7 @@ enum DeleteRecordsHandler {
         before offset: Int64,
         in partition: Partition,
         _ broker: Broker,
-        for client: (principal: Principal, peer: String),
+        for client: Requester,
         _ answer: @escaping (Result) -> Void
     ) {
         guard partition.holdsClientRecords || partition.isDamagedCoordinator else {
@@ -108,14 +108,8 @@ enum DeleteRecordsHandler {
         let done: (KafkaError) -> Void = { error in
             guard error == .none else { return answer(Result(error: error)) }
             answer(Result(start: partition.logStartOffset.rawValue))
-            // It cannot be undone, so somebody may look for who it was: no line is left out.
             guard partition.logStartOffset > start else { return }
-            BrokerLogLines.recordsDeleted(
-                of: partition,
-                by: client.principal,
-                at: client.peer,
-                broker.logger
-            )
+            broker.audit.recordsDeleted(of: partition, by: client)
         }
         if partition.keepsState {
             partition.replaceRecordsByState(now: broker.shard.clusterTime, completion: done)

@@ -1,5 +1,6 @@
 import KafkaProtocol
 import LogCapture
+import Metadata
 import Model
 import NIOCore
 import Systemd
@@ -72,6 +73,27 @@ extension TestBroker {
         #expect(rewinds.map { $0.text.hasSuffix("from 90 to 5") } == [true])
         await consumer.close()
         await admin.close()
+        try await broker.stop()
+    }
+
+    @Test(arguments: [1, 3])
+    func `deleted records are told, with user and address`(shards: Int) async throws {
+        let broker = try await TestBroker.start(shards: shards)
+        try await broker.reference.run { broker in
+            let controller = broker.controllers as? TestController
+            controller?.commit(.setFeatureLevel(FeatureLevel.newest))
+        }
+        try await broker.createTopic("t")
+        let client = try await broker.client()
+        #expect(try await ServingTests.produce(client, "t", testBatch(["a", "b"])).errorCode == 0)
+        try await eventually { try await RetentionTests.delete(client, "t", before: 1).error == 0 }
+        try await eventually { !broker.audited(.recordsDeleted).isEmpty }
+        let text = "deleted the records of partition t-0 before offset 1"
+        #expect(broker.audited(.recordsDeleted) == [text])
+        let line = try #require(broker.log.lines.last { $0.text.hasSuffix(text) })
+        #expect(line.metadata["MARTLET_PRINCIPAL"] == "User:ANONYMOUS")
+        #expect(line.metadata["MARTLET_ADDRESS"] == "127.0.0.1")
+        await client.close()
         try await broker.stop()
     }
 
