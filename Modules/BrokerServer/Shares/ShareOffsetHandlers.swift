@@ -286,7 +286,8 @@ extension ShareOffsetHandlers {
                 let place = broker.metadata.cluster.partition(question.group),
                 let topic = broker.metadata.topic(place.topicID)
             else { return nil }
-            return "\(topic.name.text)-\(place.info.partition.rawValue) to \(offset)"
+            let from = answer.startOffset < 0 ? "" : " from \(answer.startOffset)"
+            return "\(topic.name.text)-\(place.info.partition.rawValue)\(from) to \(offset)"
         }
         let operation = "AlterShareGroupOffsets"
         broker.audit.offsetsSet(details, of: group, operation: operation, by: request.requester)

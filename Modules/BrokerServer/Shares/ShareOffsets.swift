@@ -190,10 +190,14 @@ extension ShareLeader {
             }
             search.doubted?.remove(group)
             let wanted = ShareDeliveries(at: max(offset, partition.history.start.rawValue))
-            guard table.groups[group] != wanted || partition.shares.groups[group] != wanted else {
-                return log.confirmLeader(completion: ended)
+            let before = table.groups[group]?.start ?? -1
+            let altered = { (error: KafkaError) in
+                completion(ShareOffsetAnswer(errorCode: error.rawValue, startOffset: before))
             }
-            write(.begin(offset), of: group, completion: ended)
+            guard table.groups[group] != wanted || partition.shares.groups[group] != wanted else {
+                return log.confirmLeader(completion: altered)
+            }
+            write(.begin(offset), of: group, completion: altered)
         case .delete:
             // The note that has removed it may not be committed yet.
             guard let known = table.groups[group] ?? partition.shares.groups[group] else {

@@ -51,6 +51,8 @@ public struct ShareOffsetAnswer: Codable, Equatable, Sendable {
     /// Kafka's error code; 0 if there is none.
     public var errorCode: Int16
     /// The first offset that the group is not done with; -1 if it has not read the partition.
+    ///
+    /// The answer to a change has the offset from before it. Older brokers may leave it at -1.
     public var startOffset: Int64
     /// How many offsets it is not done with; -1 if it has not read the partition.
     public var lag: Int64

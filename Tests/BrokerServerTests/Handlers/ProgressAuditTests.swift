@@ -136,13 +136,20 @@ extension ShareServingTests {
             AlterShareGroupOffsetsResponse.self
         )
         _ = try await client.call(
+            .alterShareGroupOffsets,
+            0,
+            ShareRequests.alter("g", "t", [(0, 3)]),
+            AlterShareGroupOffsetsResponse.self
+        )
+        _ = try await client.call(
             .deleteShareGroupOffsets,
             0,
             ShareRequests.delete("g", "t"),
             DeleteShareGroupOffsetsResponse.self
         )
         let expected = [
-            #"set offsets of group "g": t-0 to 1"#, #"deleted offsets of group "g": t"#,
+            #"set offsets of group "g": t-0 to 1"#,
+            #"set offsets of group "g": t-0 from 1 to 3"#, #"deleted offsets of group "g": t"#,
         ]
         #expect(broker.audited(.offsetsChanged) == expected)
         try await broker.stop()
