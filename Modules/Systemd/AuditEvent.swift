@@ -4,7 +4,7 @@ public enum AuditEvent: Sendable {
     case change
     /// A client was refused, which it can bring about as often as it likes; see ``RefusalLimit``.
     case refusal
-    /// Offsets were changed or a transaction was ended; limited in the same way.
+    /// Offsets were changed, or a transaction or held messages were ended; limited in the same way.
     case progress
     /// Records were deleted, which cannot be undone; limited only like lines outside of the audit.
     case deletion
@@ -21,6 +21,7 @@ public enum AuditEvent: Sendable {
             self = .refusal
         } else if id == MessageID.offsetsChanged.description
             || id == MessageID.transactionEndedByClient.description
+            || id == MessageID.heldMessagesDecided.description
         {
             self = .progress
         } else if id == MessageID.recordsDeleted.description {

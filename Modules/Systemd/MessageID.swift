@@ -87,6 +87,8 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
     public static let transactionEndedByClient = MessageID("b67628309d6b433bb227ea189d447e2d")
     /// A client has deleted the oldest records of a partition.
     public static let recordsDeleted = MessageID("44d3432505ab4cfdb13163e5f038b32d")
+    /// A client has cancelled, committed or rolled back messages that a partition held back.
+    public static let heldMessagesDecided = MessageID("e35f7369b4e24b7ba09507d994ee2100")
     /// The Raft groups of a topic are being started.
     public static let raftGroupsStarting = MessageID("c915a14ea81744cea447f2e8aa04fce6")
     /// The Raft groups of a topic are being stopped.
@@ -181,7 +183,7 @@ public struct MessageID: Hashable, Sendable, CustomStringConvertible {
         controllerRemoved, brokerOnline, brokerOffline, brokerStopped, brokerRefused, topicCreated,
         topicGrows, topicDeleted, topicAltered, settingChanged, quotaChanged, userChanged,
         accessRulesChanged, loginRefused, accessDenied, offsetsChanged, transactionEndedByClient,
-        recordsDeleted, raftGroupsStarting, raftGroupsStopping,
+        recordsDeleted, heldMessagesDecided, raftGroupsStarting, raftGroupsStopping,
         raftGroupStarted, raftGroupStopped, raftGroupKept, reassignmentStarted,
         reassignmentFinished, replicaReplaced, partitionRecovered, leaderElected, leaderLost,
         quorumLost, logTruncated, replicaSuspect, replicaOutgrown, logFileDamaged, entryDamaged,

@@ -99,7 +99,9 @@ private final class StuckSink: LogSink {
         #expect(sink.entries.last?.value(of: "MARTLET_PRINCIPAL") == "User:eve")
     }
 
-    @Test(arguments: [MessageID.offsetsChanged, MessageID.transactionEndedByClient])
+    @Test(arguments: [
+        MessageID.offsetsChanged, MessageID.transactionEndedByClient, MessageID.heldMessagesDecided,
+    ])
     func `lines about offsets and transactions belong to the audit, and are limited`(
         event: MessageID
     ) {

@@ -20,8 +20,8 @@ struct Audit: ToolCommand {
             of the cluster's other machines, unless journals are named. What is in a journal that \
             is not read looks as if it was missing. Times are this machine's.
 
-            Refusals, deleted records, resets of offsets and aborts of transactions are only in \
-            the journals.
+            Refusals, deleted records, cancelled messages, resets of offsets and aborts of \
+            transactions are only in the journals.
             """
     )
 

@@ -76,6 +76,27 @@ extension AuditLog {
         tell(.recordsDeleted, what, "DeleteRecords", .topic(partition.topic), by: requester)
     }
 
+    /// A client has ended the wait of held messages, if any were found.
+    ///
+    /// - Parameters:
+    ///   - verb: what it has done with them, such as `cancelled`.
+    ///   - details: the ids or names that it has asked for.
+    func heldMessagesDecided(
+        _ verb: String,
+        _ details: [String],
+        found count: Int,
+        in place: (topic: String, partition: Int32),
+        by requester: Requester
+    ) {
+        guard count > 0 else { return }
+        let what = """
+            \(verb) held messages of partition \(place.topic)-\(place.partition), \(count) found \
+            for: \(Self.list(details))
+            """
+        let topic = AccessResource.topic(place.topic)
+        tell(.heldMessagesDecided, what, "DecideDelayedMessages", topic, by: requester)
+    }
+
     private static func list(_ details: [String]) -> String {
         let rest = details.count > detailsMax ? " and \(details.count - detailsMax) more" : ""
         return details.prefix(detailsMax).joined(separator: ", ") + rest

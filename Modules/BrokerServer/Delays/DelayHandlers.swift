@@ -22,6 +22,15 @@ enum DelayHandlers {
         case cancel = 0
         case commit = 1
         case rollback = 2
+
+        /// What the audit calls it.
+        var verb: String {
+            switch self {
+            case .cancel: "cancelled"
+            case .commit: "committed"
+            case .rollback: "rolled back"
+            }
+        }
     }
 
     /// What a list shows of a stored record.
@@ -65,12 +74,22 @@ enum DelayHandlers {
         guard let action, body.messageIds.count + body.names.count <= countMax,
             action == .cancel ? body.names.isEmpty : body.messageIds.isEmpty
         else { return request.refuse(.invalidRequest, as: Response.self) }
+        let (audit, requester) = (broker.audit, request.requester)
         askLeader(broker, request, body.topicName, body.partitionIndex) {
             (leader, answer: @escaping (Response) -> Void) in
             let done = { (error: KafkaError, count: Int) in
                 var response = Response()
                 response.errorCode = error.rawValue
                 response.messageCount = error == .none ? Int32(clamping: count) : 0
+                let ids: [String] = body.messageIds.map { String($0) }
+                let names: [String] = body.names.map { BrokerLogLines.quoted($0) }
+                audit.heldMessagesDecided(
+                    action.verb,
+                    ids + names,
+                    found: Int(response.messageCount),
+                    in: (body.topicName, body.partitionIndex),
+                    by: requester
+                )
                 answer(response)
             }
             guard action == .cancel else {
