@@ -224,7 +224,7 @@ extension ClusterController {
             throw RequestFailure(.requestTimedOut, "broker \(broker.id) did not go on: \(error)")
         }
         guard let partition = store.metadata.partition(info.group) else { return }
-        LogLines.partitionRecovered(best, of: partition, logger)
+        LogLines.partitionRecovered(best, of: partition, for: Requester.current, logger)
     }
 
     /// Has a copy read, and repaired by the others; throws if that is not done in time.

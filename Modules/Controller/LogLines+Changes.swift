@@ -6,15 +6,27 @@ import Systemd
 extension LogLines {
     /// A logger for the lines about a change: they say who wanted it, and no log level hides them.
     static func audit(_ change: ChangeRecord, _ logger: Logger) -> Logger {
+        let who = (principal: change.principal, address: change.address)
+        var lines = audit(change.operation, of: change.resource, by: who, logger)
+        lines[metadataKey: AuditEvent.changeField] = "\(change.version)"
+        return lines
+    }
+
+    /// The same for something that the controllers do not keep.
+    static func audit(
+        _ operation: String,
+        of resource: String,
+        by who: (principal: String?, address: String?),
+        _ logger: Logger
+    ) -> Logger {
         var audit = logger
         audit.logLevel = min(logger.logLevel, .info)
-        audit[metadataKey: AuditEvent.changeField] = "\(change.version)"
-        audit[metadataKey: "MARTLET_OPERATION"] = "\(change.operation)"
-        audit[metadataKey: "MARTLET_RESOURCE"] = "\(change.resource)"
-        if let principal = change.principal {
+        audit[metadataKey: "MARTLET_OPERATION"] = "\(operation)"
+        audit[metadataKey: "MARTLET_RESOURCE"] = "\(resource)"
+        if let principal = who.principal {
             audit[metadataKey: "MARTLET_PRINCIPAL"] = "\(principal)"
         }
-        if let address = change.address { audit[metadataKey: "MARTLET_ADDRESS"] = "\(address)" }
+        if let address = who.address { audit[metadataKey: "MARTLET_ADDRESS"] = "\(address)" }
         return audit
     }
 

@@ -351,17 +351,22 @@ enum LogLines {
         logger.info("The cluster cannot use feature level \(level) yet: \(obstacle)")
     }
 
+    /// A line of the audit: if there is no other copy to give up, no command tells of a recovery.
     static func partitionRecovered(
         _ copy: PartitionCopy,
         of partition: HostedPartition,
+        for requester: Requester?,
         _ logger: Logger
     ) {
         let end = copy.state?.endOffset ?? 0
-        logger.warning(
+        let who = requester.map { " (\($0.principal) at \($0.address ?? "?"))" } ?? ""
+        let user = (principal: requester?.principal.description, address: requester?.address)
+        let topic = AccessResource.topic(partition.topic.text)
+        audit("ElectLeaders", of: topic.description, by: user, logger).warning(
             """
             Partition \(partition.topicPartition) continues on broker \(copy.node.broker) alone, \
             as an operator has asked. Records from offset \(end) on that only the other copies had \
-            are lost
+            are lost\(who)
             """,
             metadata: fields(partition, .partitionRecovered)
         )

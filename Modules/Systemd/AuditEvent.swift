@@ -26,7 +26,9 @@ public enum AuditEvent: Sendable {
             self = .progress
         } else if id == MessageID.recordsDeleted.description {
             self = .deletion
-        } else if id == MessageID.certificateTaken.description || field(Self.changeField) != nil {
+        } else if id == MessageID.certificateTaken.description
+            || id == MessageID.partitionRecovered.description || field(Self.changeField) != nil
+        {
             self = .change
         } else {
             return nil

@@ -1,4 +1,5 @@
 import InterBrokerProtocol
+import LogCapture
 import Metadata
 import Model
 import Testing
@@ -80,6 +81,26 @@ import Testing
         var led = sound(2, end: 9)
         led.state?.hasLeader = true
         #expect(choice(first, led) == nil)
+    }
+
+    @Test func `the line about the recovery of an only copy says who wanted it`() async throws {
+        let world = await World()
+        try await world.registerAll()
+        _ = try await world.createTopic("orders", partitions: 1, replicas: 1)
+        let info = { @Sendable in world.log.store.metadata.partition(1001)?.info }
+        try await world.settle { info()?.replicas.count(where: \.isStarted) == 1 }
+        let own = try #require(info()?.replicas.first).node.owner
+        world.brokers.change(own) { $0.held[1001] = suspect(own, end: 50).state }
+        let request = RecoverPartitionRequest(topicName: "orders", partitionID: 0, recovers: true)
+        let alice = Requester(Principal("alice"), address: "10.0.0.7")
+        let answer = try await Requester.$current.withValue(alice) {
+            try await world.controller.recoverPartition(request)
+        }
+        #expect(answer.errorCode == 0)
+        let line = try #require(world.capture.last("Partition orders-0 continues"))
+        #expect(line.text.hasSuffix("(User:alice at 10.0.0.7)"))
+        #expect(line.metadata["MARTLET_PRINCIPAL"] == "User:alice")
+        #expect(line.metadata["MARTLET_ADDRESS"] == "10.0.0.7")
     }
 
     @Test func `a learner that is out of reach may have got its vote`() async throws {

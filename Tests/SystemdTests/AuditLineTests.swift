@@ -130,6 +130,12 @@ private final class StuckSink: LogSink {
         #expect(sink.entries.count == 5)
     }
 
+    @Test func `the recovery of a partition belongs to the audit`() {
+        let entry = refusal("User:eve", at: "10.0.0.9", .partitionRecovered)
+        let kind = AuditEvent { entry.value(of: $0) }
+        #expect(kind == .change)
+    }
+
     @Test func `lines about offsets hide no refusal`() {
         func line(_ event: MessageID, _ resource: String) -> LogEntry {
             let fields: Logger.Metadata = [
