@@ -31,7 +31,7 @@ extension RaftManager {
             let replica = run(log, stateMachine: stateMachine, applied: replayed.applied)
             replica.repairs.hasLostState = replayed.isFromBlank
             for change in replayed.changes { replica.applyConfChange(change) }
-            for entry in log.damagedEntries + replayed.damaged + known { replica.noteDamage(entry) }
+            replica.noteDamageAtStart(log.damagedEntries + replayed.damaged, known: known)
             if let damage = log.baseDamage { replica.noteBaseDamage(damage) }
             for path in log.restoredFiles { LogLines.rowsRestored(replica, path, logger) }
             for held in replayed.states { replica.save(held.state, after: held.row) }

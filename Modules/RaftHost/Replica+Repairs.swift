@@ -290,14 +290,27 @@ extension Replica {
         }
     }
 
+    /// Notes the damage that a start has found, and that which was `known` before it.
+    ///
+    /// What was known, and has nothing that is still wanted, is left behind at once. The journal
+    /// has named it before, and to ask others again would only keep this replica from leading.
+    func noteDamageAtStart(_ found: [DamagedEntry], known: [DamagedEntry]) {
+        leaveBehind(known.filter { isDeleted($0) })
+        let end: LogIndex = repairs.leftBehind ?? 0
+        for damage in found + known where damage.last > end { noteDamage(damage) }
+    }
+
     /// The entries of the log that nobody has, as far as their records are deleted.
     private var deletedDamage: [DamagedEntry] {
         guard isDamaged || !repairs.told.isEmpty else { return [] }
-        let (first, others) = (stateMachine.firstOffset, max(1, members.count - 1))
+        let others = max(1, members.count - 1)
         let hopeless = repairs.entries.filter { $0.isHopeless(askedOf: others) }.map(\.damage)
-        return (hopeless + repairs.told.values).filter {
-            $0.nextOffset <= first && $0.last >= log.firstIndex
-        }
+        return (hopeless + repairs.told.values).filter { isDeleted($0) }
+    }
+
+    /// Whether damaged entries are still in the log, although their records are deleted.
+    private func isDeleted(_ damage: DamagedEntry) -> Bool {
+        damage.nextOffset <= stateMachine.firstOffset && damage.last >= log.firstIndex
     }
 
     /// The entry after the last one that nobody has and whose records are deleted; 0 without any.
@@ -311,16 +324,18 @@ extension Replica {
     /// Lets the log begin behind entries that nobody has, once their records are deleted.
     ///
     /// Otherwise no other replica could be filled until their whole segment has gone. The files
-    /// stay as they are, so the next start finds the damage and does the same. A replica that lacks
-    /// the beginning gets a blank state.
+    /// stay as they are, so the next start does the same (`noteDamageAtStart`). A replica that
+    /// lacks the beginning gets a blank state.
     ///
     /// This is also called while a trim is applied. The saved state then includes that trim, and a
     /// start applies it again, which changes nothing. With any other entry that would be wrong.
-    func leaveDeletedDamageBehind() {
-        guard isDamaged || !repairs.told.isEmpty, !isSuspect, !log.hasCleanedRecords else { return }
+    func leaveDeletedDamageBehind() { leaveBehind(deletedDamage) }
+
+    private func leaveBehind(_ deleted: [DamagedEntry]) {
+        guard !deleted.isEmpty, !isSuspect, !log.hasCleanedRecords else { return }
         let (first, dispensable) = (stateMachine.firstOffset, lastDispensableEntry)
-        let deleted = deletedDamage.filter { $0.last <= dispensable }
-        guard let damage = deleted.max(by: { $0.last < $1.last }),
+        let unneeded = deleted.filter { $0.last <= dispensable }
+        guard let damage = unneeded.max(by: { $0.last < $1.last }),
             damage.last > repairs.leftBehind ?? 0,
             stateMachine.blankState(after: damage.last, at: damage.nextOffset, from: first) != nil
         else { return }

@@ -1,5 +1,6 @@
 import Disk
 import Glibc
+import LogCapture
 import Model
 import Raft
 import RaftLog
@@ -224,6 +225,28 @@ extension DamagedReplicaTests {
             try cluster.start(host)
             let machine = try #require(host.machines[1001])
             #expect(machine.restored > 10)
+        }
+    }
+
+    /// - Parameter isDeleted: whether the damaged record is deleted, as far as the start knows.
+    @Test(arguments: [true, false])
+    func `a start tells of known damage only if its records are wanted`(isDeleted: Bool) throws {
+        let cluster = try clusterWithDeletedDamage()
+        for host in cluster.hosts { cluster.kill(host) }
+        cluster.prepare = { machine in
+            machine.hasBlankState = true
+            machine.firstOffset = isDeleted ? 3 : 2
+        }
+        for host in cluster.hosts {
+            let count = host.log.texts.count
+            try cluster.start(host)
+            let isNamed = host.log.texts.dropFirst(count).contains { $0.contains("is damaged in") }
+            #expect(isNamed == !isDeleted)
+            #expect(cluster.replica(host)?.lacksEntries == !isDeleted)
+        }
+        guard isDeleted else { return }
+        for host in cluster.hosts {
+            #expect(cluster.run { cluster.replica(host)?.log.entriesStartOffset == 3 })
         }
     }
 

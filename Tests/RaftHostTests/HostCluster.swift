@@ -114,6 +114,8 @@ final class HostCluster {
     var endsOldSegments = false
     /// Changes how managers that are started from now on are run.
     var configure: (inout RaftHostOptions, inout RaftLogOptions) -> Void = { _, _ in }
+    /// Gives the state machine of a recovered group what its saved state would tell.
+    var prepare: (RecordingStateMachine) -> Void = { _ in }
     let hosts: [Host]
     /// Decides which messages get lost.
     var loses: (Message) -> Bool = { _ in false }
@@ -189,6 +191,7 @@ final class HostCluster {
             machine.keepsRecords = keepsRecords
             machine.wantsPayloadAtRecovery = !readsHeadersOnly
             machine.endsOldSegments = endsOldSegments
+            prepare(machine)
             host.machines[log.identity.group] = machine
             try manager.recover(log, stateMachine: machine, progress: progress)
         }

@@ -1,5 +1,6 @@
 import Disk
 import KafkaProtocol
+import LogCapture
 import Model
 import NIOCore
 import RaftHost
@@ -69,6 +70,21 @@ import Testing
         let broker = try await damaged(first)
         try await expectTrimHelps(broker)
         try await broker.stop()
+    }
+
+    @Test func `a start does not name trimmed damage again`() async throws {
+        let first = try await TestBroker.start()
+        try await first.createTopic("t")
+        let broker = try await damaged(first)
+        try await expectTrimHelps(broker)
+        try await broker.stop()
+        let again = try await TestBroker.start(after: broker)
+        try await eventually("the log begins behind the damage") {
+            try await ask(again) { $0.replica?.log.entriesStartOffset == 5 }
+        }
+        let lines = again.log.texts.filter { $0.contains("is damaged in") }
+        #expect(lines.isEmpty)
+        try await again.stop()
     }
 
     @Test func `a delayed message from before the damage is moved behind it`() async throws {
