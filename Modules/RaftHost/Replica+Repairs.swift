@@ -321,6 +321,11 @@ extension Replica {
         return last + 1
     }
 
+    /// Whether nobody has an entry that the log is to leave behind; a refused read does not count.
+    public func hasGivenUp(_ index: LogIndex) -> Bool {
+        deletedDamage.contains { !$0.mayBeWhole && $0.index <= index && index <= $0.last }
+    }
+
     /// Lets the log begin behind entries that nobody has, once their records are deleted.
     ///
     /// Otherwise no other replica could be filled until their whole segment has gone. The files

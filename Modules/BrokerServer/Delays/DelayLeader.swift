@@ -40,6 +40,8 @@ final class DelayLeader {
     var lastMove: Int64?
     /// Up to where damage has been a reason for a move.
     private var lastDamageEnd: LogIndex = 0
+    /// The first messages before that damage which the last move has found damaged themselves.
+    private var damaged: [UInt64] = []
     /// Asks how many bytes are free on a replica's disk; tests give another answer.
     var diskBytesFree: (Replica) -> Int = { $0.diskBytesFree }
     /// The last applied entry when the disks were found full; nil while they have room.
@@ -50,6 +52,8 @@ final class DelayLeader {
     private static let movePause: Int64 = 3_600_000
     /// A look at the disk shows moved bytes late, and their cleaning has yet to begin.
     private static let claimSeconds = 3
+    /// So many damaged messages are named at a time.
+    private static let damagedMax = 10
 
     init(_ partition: Partition, _ delays: PartitionDelays, _ service: DelayService, term: Term) {
         self.partition = partition
@@ -123,6 +127,7 @@ final class DelayLeader {
             claimSecondsLeft -= 1
             if claimSecondsLeft == 0 { giveUpClaim() }
         }
+        lookAtDamaged()
         moveIfDue()
     }
 
@@ -233,6 +238,7 @@ extension DelayLeader {
         bytesToMove = bytes(before: last > unneededEnd ? last : firstEnd)
         guard last <= unneededEnd || claimRoom(before: last, on: replica) else { return }
         isMoving = true
+        damaged = []
         move(after: 0, before: last)
     }
 
@@ -319,8 +325,9 @@ extension DelayLeader {
         bytesToMove -= bytes
         partition.read(messages) { found in
             (found.map { DelayNote.Step.move(id: $0.id, length: $0.length) }, found.allBytes)
-        } completion: { [weak self] made, _ in
+        } completion: { [weak self] made, unread in
             guard let self else { return }
+            noteDamaged(unread)
             // What is damaged stays where it is, and is tried again with the next move.
             guard let (steps, bytes) = made else { return move(after: last.id, before: end) }
             partition.propose(steps, bytes) { [weak self] error in
@@ -328,6 +335,36 @@ extension DelayLeader {
                 self?.move(after: last.id, before: end)
             }
         }
+    }
+
+    /// Remembers damaged messages that keep the log from beginning behind deleted damage.
+    private func noteDamaged(_ unread: Partition.Unread) {
+        guard let replica = partition.replica else { return }
+        for (id, error) in unread where damaged.count < Self.damagedMax {
+            guard case .entryDamaged(let damage) = error, !damage.mayBeWhole,
+                damage.last < lastDamageEnd
+            else { continue }
+            // The replica has heard only of the first one, and others may have the rest.
+            replica.readFailed(error)
+            damaged.append(id)
+        }
+    }
+
+    /// Asks for attention while new replicas wait for messages that nobody has.
+    private func lookAtDamaged() {
+        guard !damaged.isEmpty, !isMoving, let replica = partition.replica else { return }
+        let ids = damaged.filter { id in
+            guard let message = held.messages[id] else { return false }
+            return replica.hasGivenUp(message.entry)
+        }
+        guard !ids.isEmpty else {
+            // They are cancelled or repaired. The next move finds out what is left, at once.
+            damaged = []
+            lastMove = nil
+            return
+        }
+        let (topic, number) = (partition.topic, partition.id)
+        limits.troubles.note(.damagedMessages(topic: topic, partition: number, ids: ids))
     }
 
     /// Asks for attention, unless the move was an early one for which nothing waits yet.

@@ -25,6 +25,8 @@ enum Trouble: Equatable, Sendable {
     case delayedMessages
     /// Delayed messages keep old segments of a partition, and the disk has no room to move them.
     case unmovedMessages(topic: String, partition: Int32)
+    /// New copies of a partition wait for delayed messages that no copy has; the first of these.
+    case damagedMessages(topic: String, partition: Int32, ids: [UInt64])
     /// New connections are refused, from whichever address.
     case connections(ConnectionLimits.Refusal)
     /// Short requests or produces wait, because other clients hold the memory.
@@ -100,7 +102,7 @@ enum Trouble: Equatable, Sendable {
         case .transactionalIDs: .transactionalIDs
         case .transactions: .transactions
         case .shareGroups, .shareRecords: .shareGroups
-        case .delayedMessages, .unmovedMessages: .delayedMessages
+        case .delayedMessages, .unmovedMessages, .damagedMessages: .delayedMessages
         case .connections: .connections
         case .clientMemory: .clientMemory
         case .compaction, .unfetchedRecords: .compaction
@@ -130,6 +132,7 @@ enum Trouble: Equatable, Sendable {
         case .unmovedMessages(let topic, _), .stalledMove(let topic, _, _): topic
         case .lateWrites(let topic, _), .transactions(let topic, _): topic
         case .shareRecords(let topic, _), .unfetchedRecords(let topic, _): topic
+        case .damagedMessages(let topic, _, _): topic
         default: nil
         }
     }
@@ -150,6 +153,8 @@ enum Trouble: Equatable, Sendable {
         case .delayedMessages: "there is no room for more delayed messages and retries"
         case .unmovedMessages(let topic, let number):
             "there is no room on its disk to move the delayed messages of \(topic)-\(number)"
+        case .damagedMessages(let topic, let number, _):
+            "damaged delayed messages of \(topic)-\(number) hold up new copies"
         case .connections(let refusal): "new clients are refused: \(refusal)"
         case .clientMemory: "requests wait, because client_memory_bytes is used up"
         case .compaction(let topic, let number): "\(topic)-\(number) cannot be compacted"
@@ -188,6 +193,13 @@ enum Trouble: Equatable, Sendable {
         + "controllers, move their data directories away, and begin again from what the "
         + "brokers know: martlet cluster recover-controllers"
 
+    /// The command that cancels delayed messages.
+    private static func cancel(_ ids: [UInt64], of topic: String, _ partition: Int32) -> String {
+        let place = topic.hasPrefix("-") ? "-- \(topic)" : topic
+        let list = ids.map { String($0) }.joined(separator: " ")
+        return "To cancel them: martlet delayed cancel \(place)/\(partition) \(list)"
+    }
+
     /// What an operator does about it.
     var advice: String {
         switch self {
@@ -219,6 +231,12 @@ enum Trouble: Equatable, Sendable {
             "Until then the partition's old segments are not deleted or compacted. Make room for "
                 + "a copy of them, and in a compacted topic for a compaction, too. They are shown "
                 + "by martlet delayed list \(topic)"
+        case .damagedMessages(let topic, let number, let ids):
+            """
+            No copy that answers can read them. If a copy is away, start it. Otherwise they are \
+            lost, and must be cancelled; then more may be named. This is said for up to a minute \
+            after the last one has gone. \(Self.cancel(ids, of: topic, number))
+            """
         case .connections:
             "ss -Htn on its machine shows who is connected. Stop clients that leave connections "
                 + "open, add brokers, or raise LimitNOFILE= if that is the limit."

@@ -100,4 +100,57 @@ import Testing
         #expect(needed >= start)
         try await broker.stop()
     }
+
+    /// Reads all delayed messages, as a list does, and gives their ids.
+    private func readMessages(_ broker: TestBroker) async throws -> [UInt64] {
+        try await ask(broker) { partition -> [UInt64]? in
+            var messages: [HeldMessage] = []
+            partition.delays?.held.messages.visit { message in
+                messages.append(message)
+                return true
+            }
+            partition.read(messages) { found in
+                found.count
+            } completion: { _, _ in
+            }
+            return messages.map { $0.id }
+        }
+    }
+
+    @Test func `a damaged delayed message that holds up new copies is named`() async throws {
+        let first = try await TestBroker.start()
+        try await first.createTopic("t", configs: ["martlet.delay.enable": "true"])
+        let client = try await first.client()
+        for value in ["whole", "stricken"] {
+            let batch = try SampleRecord.batch([SampleRecord(value, ["martlet-delay": "1h"])])
+            #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)
+        }
+        try await first.stop()
+        let broker = try await TestBroker.start(after: first)
+        try await eventually { try await ask(broker) { $0.isConfirmedLeader } }
+        let path = try #require(broker.files.paths.first { $0.hasSuffix(".side") })
+        let bytes = try #require(broker.files.contents(of: path))
+        let place = try #require(bytes.firstRange(of: Array("stricken".utf8)))
+        try wipe(place, of: ".side", in: broker.files)
+
+        let ids = try await readMessages(broker)
+        let id = try #require(ids.last)
+        let expected = Trouble.damagedMessages(topic: "t", partition: 0, ids: [id])
+        try await eventually("the message is named") {
+            try await broker.reference.run { $0.shard.shared.limits.troubles.current() }
+                == [expected]
+        }
+        #expect(expected.advice.hasSuffix("martlet delayed cancel t/0 \(id)"))
+
+        try await broker.reference.run { broker in
+            guard let partition = broker.shard.table.partition("t", 0) else { return }
+            partition.delays?.leader?.cancel([id]) { _, _ in }
+        }
+        try await eventually("the log begins behind the damage") {
+            try await ask(broker) { $0.replica?.lacksEntries == false }
+        }
+        let left = try await readMessages(broker)
+        #expect(left == Array(ids.prefix(1)))
+        try await broker.stop()
+    }
 }
