@@ -53,6 +53,24 @@ extension ClusterController {
         }
     }
 
+    /// Commits which data directories of a broker are full, if it has a choice among several.
+    func noteFullDirectories(_ reported: [DirectoryID], of broker: BrokerInfo) {
+        let choices: [DirectoryID] = broker.moreDirectories == nil ? [] : broker.directories
+        let full = choices.filter { reported.contains($0) }
+        let recorded: [DirectoryID] = broker.fullDirectories ?? []
+        guard store.metadata.featureLevel >= FeatureLevel.fullDirectories, full != recorded,
+            leaderState?.recordingDisks.insert(broker.id).inserted == true
+        else { return }
+        let change = FullDirectories(run: BrokerRun(broker), directories: full)
+        // After a failure, the next heartbeat tries again.
+        startTask { controller in
+            await controller.commit(.directoriesFull(change))
+            await controller.disksRecorded(of: change.run.broker)
+        }
+    }
+
+    private func disksRecorded(of broker: BrokerID) { leaderState?.recordingDisks.remove(broker) }
+
     /// Begins to choose the brokers for the topics of one request.
     func makePlacing() -> TopicPlacing {
         TopicPlacing(

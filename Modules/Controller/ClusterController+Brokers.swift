@@ -205,6 +205,7 @@ extension ClusterController {
         noteClock(request.unixMilliseconds, of: id)
         leaderState?.tracker.noteWrites(of: id, hang: request.hasHangingWrites == true)
         noteDisks(of: id, in: request.session, areFull: request.hasFullDisks == true)
+        noteFullDirectories(request.fullDirectories ?? [], of: broker)
         noteWaitingMoves(Set(request.waitingMoves ?? []), of: id)
         noteAccepted(request.acceptedCopies ?? [], of: broker)
         leaderState?.tracker.knows(request.featureLevel ?? 1, id)

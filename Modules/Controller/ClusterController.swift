@@ -89,6 +89,8 @@ public actor ClusterController {
         var needsPlan = true
         /// The brokers whose last heartbeat said that all their disks are full.
         var fullBrokers: Set<BrokerID> = []
+        /// Brokers whose full directories are being committed.
+        var recordingDisks: Set<BrokerID> = []
         /// The session of each broker's last heartbeat: a registration says nothing of disks.
         var diskReporters: [BrokerID: SessionID] = [:]
         /// The moves that wait at lost records, by the last heartbeats of their leaders.

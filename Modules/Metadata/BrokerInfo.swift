@@ -41,6 +41,10 @@ public struct BrokerInfo: Codable, Equatable, Sendable {
     /// Its listeners for Kafka clients; nil if it has only the usual one, or is of an older
     /// release.
     public var listeners: [ListenerAddress]?
+    /// Its data directories that were full when it last told; nil if there are none.
+    ///
+    /// They get new replicas only if it has no other.
+    public var fullDirectories: [DirectoryID]?
 
     private enum CodingKeys: String, CodingKey {
         case id
@@ -58,6 +62,7 @@ public struct BrokerInfo: Codable, Equatable, Sendable {
         case moreDirectories = "more_directories"
         case missingDirectories = "missing_directories"
         case listeners
+        case fullDirectories = "full_directories"
     }
 
     /// Where clients of the listener with this name reach it; nil if it has no such listener.
@@ -81,6 +86,12 @@ public struct BrokerInfo: Codable, Equatable, Sendable {
     /// Whether this data directory may come back: the broker has had it, and could not open it.
     public func misses(_ directory: DirectoryID) -> Bool {
         missingDirectories?.contains(directory) == true
+    }
+
+    /// Takes these data directories for the full ones, as far as it has them now.
+    mutating func setFull(_ reported: [DirectoryID]) {
+        let full = directories.filter { reported.contains($0) }
+        fullDirectories = full.isEmpty ? nil : full
     }
 
     /// How far the log of a data directory of this broker has come at least; nil if unknown.

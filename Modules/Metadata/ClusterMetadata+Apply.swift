@@ -27,6 +27,7 @@ extension ClusterMetadata {
         case .recommissionBroker(let id): return recommission(id)
         case .removeBroker(let run): return remove(run)
         case .logReached(let progress): return note(progress)
+        case .directoriesFull(let full): return noteFull(full)
         case .createTopic(let creation): return create(creation)
         case .createPartitions(let creation): return create(creation)
         case .deleteTopic(let id): return delete(id)
@@ -92,7 +93,7 @@ extension ClusterMetadata {
         }
         updateLeaving(registration, isKnown: isKnown)
         let incarnation = isKnown ? brokers[position].incarnation &+ 1 : 1
-        let broker = BrokerInfo(
+        var broker = BrokerInfo(
             id: registration.id,
             incarnation: incarnation,
             registrationEpoch: version,
@@ -110,6 +111,8 @@ extension ClusterMetadata {
             missingDirectories: registration.missingDirectories,
             listeners: registration.listeners
         )
+        // A restart makes no room, and lost replicas may be replaced before the first heartbeat.
+        broker.setFull(self.broker(registration.id)?.fullDirectories ?? [])
         if isKnown { brokers[position] = broker } else { brokers.insert(broker, at: position) }
         return [.brokerRegistered(broker.id, isNewRun: true), .brokerOnline(broker.id)]
     }
@@ -146,6 +149,18 @@ extension ClusterMetadata {
             let reached = max(more[one].reached, progress.reached)
             brokers[position].moreDirectories?[one].reached = reached
         }
+        return []
+    }
+
+    private mutating func noteFull(_ full: FullDirectories) -> [Effect] {
+        let run = full.run
+        guard let position = brokers.firstIndex(where: { $0.id == run.broker }) else {
+            return [.refused(.unknownBroker(run.broker))]
+        }
+        guard brokers[position].registrationEpoch == run.registrationEpoch else {
+            return [.refused(.staleBrokerRun(run.broker))]
+        }
+        brokers[position].setFull(full.directories)
         return []
     }
 

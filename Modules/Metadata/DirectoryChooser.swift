@@ -2,8 +2,9 @@ import Model
 
 /// Chooses the data directory of a new replica: of the broker's, the one with the fewest replicas.
 ///
-/// If several have equally few, the first one in the broker's settings is taken. Every daemon that
-/// applies a command has to choose the same one, so another rule needs a new feature level.
+/// A full one is taken only if all are full. If several have equally few, the first one in the
+/// broker's settings is taken. Every daemon that applies a command has to choose the same one, so
+/// another rule needs a new feature level.
 struct DirectoryChooser {
     /// How many replicas lie in each directory; empty if no broker has more than one directory.
     private var replicaCounts: [DirectoryID: Int] = [:]
@@ -20,9 +21,12 @@ struct DirectoryChooser {
     /// The directory of the next replica on a broker; the replica counts from now on.
     mutating func next(on broker: BrokerInfo) -> DirectoryID {
         guard let more = broker.moreDirectories else { return broker.directoryID }
+        let full: [DirectoryID] = broker.fullDirectories ?? []
+        func rank(_ id: DirectoryID) -> (Int, Int) {
+            (full.contains(id) ? 1 : 0, replicaCounts[id, default: 0])
+        }
         var directory = broker.directoryID
-        for other in more.map(\.directoryID)
-        where replicaCounts[other, default: 0] < replicaCounts[directory, default: 0] {
+        for other in more.map(\.directoryID) where rank(other) < rank(directory) {
             directory = other
         }
         replicaCounts[directory, default: 0] += 1

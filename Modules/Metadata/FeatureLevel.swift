@@ -8,6 +8,7 @@ public enum FeatureLevel {
     /// end.
     private static let releases = [
         "0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0",
+        "0.11.0",
     ]
 
     /// From this level on, the logs of partitions contain commands: where a segment ends, and which
@@ -80,6 +81,9 @@ public enum FeatureLevel {
 
     /// From this level on, a partition whose copies are all lost can begin again, empty.
     public static let emptiedPartitions = 10
+
+    /// From this level on, the metadata say which data directories are full.
+    public static let fullDirectories = 11
 
     /// The highest level that this release knows.
     public static var newest: Int { releases.count }

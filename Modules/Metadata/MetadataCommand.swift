@@ -37,6 +37,8 @@ public enum MetadataCommand: Equatable, Sendable {
     case removeBroker(BrokerRun)
     /// Notes how far a broker's log has come, unless the broker has registered again since.
     case logReached(LogProgress)
+    /// Notes which data directories of a broker are full, unless it has registered again since.
+    case directoriesFull(FullDirectories)
     /// Creates a topic; the brokers of its replicas are part of the command.
     case createTopic(TopicCreation)
     /// Adds partitions to a topic.
@@ -115,6 +117,20 @@ public struct LogProgress: Codable, Equatable, Sendable {
         case run
         case reached
         case directoryID = "directory_id"
+    }
+}
+
+/// The data directories of a broker that have no room for records.
+public struct FullDirectories: Codable, Equatable, Sendable {
+    /// The session that reported them.
+    public var run: BrokerRun
+    /// All that are full; empty if each has room again.
+    public var directories: [DirectoryID]
+
+    /// Describes them.
+    public init(run: BrokerRun, directories: [DirectoryID]) {
+        self.run = run
+        self.directories = directories
     }
 }
 
@@ -248,6 +264,7 @@ extension MetadataCommand {
         case .changeUser: FeatureLevel.users
         case .changeGroupConfigs: FeatureLevel.groupConfigs
         case .emptyPartition: FeatureLevel.emptiedPartitions
+        case .directoriesFull: FeatureLevel.fullDirectories
         case .decommissionBroker, .recommissionBroker, .removeBroker: FeatureLevel.decommissions
         case .logReached(let progress):
             progress.directoryID == nil ? FeatureLevel.logAges : FeatureLevel.dataDirectories
@@ -278,6 +295,7 @@ extension MetadataCommand {
         case recommissionBroker
         case removeBroker
         case logReached
+        case directoriesFull
         case createTopic
         case createPartitions
         case deleteTopic
@@ -314,6 +332,7 @@ extension MetadataCommand {
         case .recommissionBroker: .recommissionBroker
         case .removeBroker: .removeBroker
         case .logReached: .logReached
+        case .directoriesFull: .directoriesFull
         case .createTopic: .createTopic
         case .createPartitions: .createPartitions
         case .deleteTopic: .deleteTopic
@@ -380,6 +399,7 @@ extension MetadataCommand: Codable {
         case .recommissionBroker: self = .recommissionBroker(try body())
         case .removeBroker: self = .removeBroker(try body())
         case .logReached: self = .logReached(try body())
+        case .directoriesFull: self = .directoriesFull(try body())
         case .createTopic: self = .createTopic(try body())
         case .createPartitions: self = .createPartitions(try body())
         case .deleteTopic: self = .deleteTopic(try body())
@@ -422,6 +442,7 @@ extension MetadataCommand: Codable {
         case .decommissionBroker(let body), .recommissionBroker(let body):
             try fields.encode(body, forKey: .body)
         case .logReached(let body): try fields.encode(body, forKey: .body)
+        case .directoriesFull(let body): try fields.encode(body, forKey: .body)
         case .createTopic(let body): try fields.encode(body, forKey: .body)
         case .createPartitions(let body): try fields.encode(body, forKey: .body)
         case .deleteTopic(let body): try fields.encode(body, forKey: .body)

@@ -195,6 +195,11 @@ extension RaftManager {
     /// Whether no data directory has room for records, as of the last look.
     public var areAllDisksFull: Bool { storages.allSatisfy { $0.disk.state == .full } }
 
+    /// The data directories that have no room for records, as of the last look.
+    public var fullDirectories: [DirectoryID] {
+        storages.filter { $0.disk.state == .full }.map(\.log.directoryID)
+    }
+
     /// How much room the own disk has, as of the last look; of several, the one with the least.
     public var diskState: DiskState { storages.map(\.disk.state).max() ?? .ample }
 

@@ -99,6 +99,7 @@ package enum Samples {
             unixMilliseconds: 1_700_000_000_000,
             hasHangingWrites: true,
             hasFullDisks: true,
+            fullDirectories: [further.directoryID],
             waitingMoves: [1001],
             acceptedCopies: [further.directoryID]
         ),

@@ -92,12 +92,16 @@ private struct CommandSource {
 
     /// What becomes of a broker besides that it comes and goes.
     private mutating func change(of run: BrokerRun) -> MetadataCommand {
-        switch Int.random(in: 0..<6, using: &random) {
+        switch Int.random(in: 0..<8, using: &random) {
         case 0: return .releaseBroker(run)
         case 1: return .keepBroker(run)
         case 2: return .decommissionBroker(run.broker)
         case 3: return .recommissionBroker(run.broker)
         case 4: return .removeBroker(run)
+        case 5, 6:
+            let number: UInt64 = 100 * UInt64.random(in: 0...3, using: &random)
+            let directory = DirectoryID(uuid(number + UInt64(run.broker.rawValue)))
+            return .directoriesFull(FullDirectories(run: run, directories: [directory]))
         default:
             let reached = UInt64.random(in: 1...9, using: &random)
             return .logReached(LogProgress(run: run, reached: reached))

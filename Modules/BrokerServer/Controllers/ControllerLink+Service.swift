@@ -118,9 +118,7 @@ extension ControllerLink {
 
     /// Sends a heartbeat; true if the next one is to list the groups.
     private func beat(of broker: BrokerReference, withGroups: Bool) async throws -> Bool {
-        let session = configuration.registration.session
-        let listeners = configuration.registration.listeners
-        let key = configuration.orders?.key
+        let (registration, key) = (configuration.registration, configuration.orders?.key)
         let logReached = configuration.logAge()?.reached
         let hosted = try await broker.all { $0.shard.hostedReplicas() }.flatMap(\.self)
         let waiting = try await broker.all { $0.shard.reassigner.waitingMoves }.flatMap(\.self)
@@ -129,8 +127,9 @@ extension ControllerLink {
         let start = NIODeadline.now()
         let (request, controllers) = try await broker.run { broker in
             let hangs = broker.troubles.contains { $0.kind == .hangingWrites }
+            let full = broker.shard.manager.fullDirectories
             let request = BrokerHeartbeatRequest(
-                session: session,
+                session: registration.session,
                 metadataVersion: broker.metadata.version,
                 digest: HostedDigest.text(of: hosted.filter { !$0.isSuspect }),
                 groups: withGroups ? hosted : nil,
@@ -138,10 +137,11 @@ extension ControllerLink {
                 givenKey: key,
                 logReached: logReached,
                 moreDirectories: moreDirectories,
-                listeners: listeners,
+                listeners: registration.listeners,
                 unixMilliseconds: broker.unixMilliseconds,
                 hasHangingWrites: hangs ? true : nil,
                 hasFullDisks: broker.shard.manager.areAllDisksFull ? true : nil,
+                fullDirectories: full.isEmpty ? nil : full,
                 waitingMoves: waiting.isEmpty ? nil : waiting,
                 acceptedCopies: accepted
             )

@@ -202,6 +202,8 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
     public var hasHangingWrites: Bool?
     /// True if all its disks are full; otherwise nil, as from older releases.
     public var hasFullDisks: Bool?
+    /// Its data directories whose disks are full; nil if there are none, as from older releases.
+    public var fullDirectories: [DirectoryID]?
     /// The moving groups that it leads and whose copy there has lost entries; nil if there are
     /// none, as from older releases.
     public var waitingMoves: [RaftGroupID]?
@@ -224,6 +226,7 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
         unixMilliseconds: Int64? = nil,
         hasHangingWrites: Bool? = nil,
         hasFullDisks: Bool? = nil,
+        fullDirectories: [DirectoryID]? = nil,
         waitingMoves: [RaftGroupID]? = nil,
         acceptedCopies: [DirectoryID]? = nil
     ) {
@@ -240,6 +243,7 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
         self.unixMilliseconds = unixMilliseconds
         self.hasHangingWrites = hasHangingWrites
         self.hasFullDisks = hasFullDisks
+        self.fullDirectories = fullDirectories
         self.waitingMoves = waitingMoves
         self.acceptedCopies = acceptedCopies
     }
@@ -258,6 +262,7 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
         case unixMilliseconds = "unix_ms"
         case hasHangingWrites = "hanging_writes"
         case hasFullDisks = "full_disks"
+        case fullDirectories = "full_directories"
         case waitingMoves = "waiting_moves"
         case acceptedCopies = "accepted_copies"
     }
