@@ -1,4 +1,5 @@
 import InterBrokerProtocol
+import LogCapture
 import Metadata
 import Model
 import Testing
