@@ -58,18 +58,27 @@ extension ClusterController {
         let choices: [DirectoryID] = broker.moreDirectories == nil ? [] : broker.directories
         let full = choices.filter { reported.contains($0) }
         let recorded: [DirectoryID] = broker.fullDirectories ?? []
+        if full == recorded { leaderState?.unrecordedDisks.remove(broker.id) }
         guard store.metadata.featureLevel >= FeatureLevel.fullDirectories, full != recorded,
             leaderState?.recordingDisks.insert(broker.id).inserted == true
         else { return }
         let change = FullDirectories(run: BrokerRun(broker), directories: full)
-        // After a failure, the next heartbeat tries again.
-        startTask { controller in
-            await controller.commit(.directoriesFull(change))
-            await controller.disksRecorded(of: change.run.broker)
-        }
+        startTask { await $0.recordDisks(change) }
     }
 
-    private func disksRecorded(of broker: BrokerID) { leaderState?.recordingDisks.remove(broker) }
+    /// After a failure each heartbeat tries again, but only the first failure is logged.
+    ///
+    /// A controller often shares the disk that is full, and refuses for as long as that lasts.
+    private func recordDisks(_ change: FullDirectories) async {
+        let (broker, command) = (change.run.broker, MetadataCommand.directoriesFull(change))
+        do {
+            _ = try await proposer.propose(command)
+        } catch {
+            let isFirst = leaderState?.unrecordedDisks.insert(broker).inserted == true
+            if isFirst { LogLines.proposalFailed(command.name, "\(error)", logger) }
+        }
+        leaderState?.recordingDisks.remove(broker)
+    }
 
     /// Begins to choose the brokers for the topics of one request.
     func makePlacing() -> TopicPlacing {

@@ -91,6 +91,8 @@ public actor ClusterController {
         var fullBrokers: Set<BrokerID> = []
         /// Brokers whose full directories are being committed.
         var recordingDisks: Set<BrokerID> = []
+        /// Those for which this has failed the last time; the journal has said so.
+        var unrecordedDisks: Set<BrokerID> = []
         /// The session of each broker's last heartbeat: a registration says nothing of disks.
         var diskReporters: [BrokerID: SessionID] = [:]
         /// The moves that wait at lost records, by the last heartbeats of their leaders.

@@ -40,6 +40,19 @@ import Testing
         #expect(written.count == 2)
     }
 
+    @Test func `a commit that keeps failing is logged once, and tried until it succeeds`()
+        async throws
+    {
+        let world = try await started(at: FeatureLevel.fullDirectories)
+        world.log.setLeading(false)
+        for _ in 0..<3 { try await report(full: [second], to: world) }
+        let lines = world.capture.texts.filter { $0.hasPrefix("Metadata command directoriesFull") }
+        #expect(lines.count == 1)
+        world.log.setLeading(true)
+        try await report(full: [second], to: world)
+        #expect(world.metadata.broker(2)?.fullDirectories == [second])
+    }
+
     @Test func `full directories are not committed before their feature level`() async throws {
         let world = try await started(at: FeatureLevel.fullDirectories - 1)
         try await report(full: [second], to: world)
