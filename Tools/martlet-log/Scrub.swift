@@ -55,8 +55,7 @@ struct Scrub: ToolCommand {
                 try await Task.sleep(for: .milliseconds(500))
                 await ask(&hosts, begins: false, client)
             }
-            // What was found is being fetched from others.
-            var waits = Int(cluster.timeout.rounded(.up)) * 2
+            var waits = Int(repairSeconds(of: known).rounded(.up)) * 2
             while waits > 0, hosts.contains(where: { $0.has(\.isDamaged) }) {
                 try await Task.sleep(for: .milliseconds(500))
                 await ask(&hosts, begins: false, client)
@@ -65,6 +64,13 @@ struct Scrub: ToolCommand {
             if Terminal.isWatched { Terminal.write("\r\u{1b}[K", to: 2) }
             guard try show(hosts, of: known) else { throw ExitCode(ToolStatus.refused.rawValue) }
         }
+    }
+
+    /// How long to wait while what was found is fetched from other copies.
+    private func repairSeconds(of known: TopicDescription) -> Double {
+        let hasOthers = known.partitions.contains { $0.replicas.count > 1 }
+        // An only copy counts as damaged for a moment after a repair that came before a move.
+        return hasOthers ? cluster.timeout : min(cluster.timeout, 3)
     }
 
     private func ask(_ hosts: inout [Host], begins: Bool, _ client: ClusterClient) async {

@@ -270,6 +270,18 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a scrub does not wait for the repair of an only copy`() async throws {
+            var shape = ClusterShape()
+            shape.brokers = 1
+            try await TestCluster.run("unrepaired", shape) { cluster in
+                try await cluster.fill("s", Self.count, copies: 1)
+                try await cluster.spoil("s-record-125", on: 1)
+                let scrubbed = try await cluster.attempt("log", "scrub s --timeout 86400")
+                #expect(scrubbed.exit == .status(1), "\(scrubbed.report)")
+                #expect(scrubbed.output.contains("DAMAGED"), "\(scrubbed.report)")
+            }
+        }
+
         @Test func `only a leader can tell a scrub that a copy is in sync`() async throws {
             try await TestCluster.run("unled") { cluster in
                 try await cluster.fill("u", Self.count, copies: 3)
