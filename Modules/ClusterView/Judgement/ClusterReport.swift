@@ -321,7 +321,8 @@ public struct ClusterReport: Sendable {
         )
     }
 
-    private func fullDisks(_ topic: String, _ partition: PartitionDescription) -> [Int32] {
+    /// The brokers whose copy of a partition lies on a full disk, though they have others.
+    func fullDisks(_ topic: String, _ partition: PartitionDescription) -> [Int32] {
         onFullDisk.isEmpty ? [] : onFullDisk[PartitionName(topic, partition.id)] ?? []
     }
 

@@ -4,18 +4,22 @@ import Wording
 extension Finding {
     /// Moves that cannot end while brokers of their targets are away or full, by topic.
     ///
+    /// Of a broker with several disks, the one with the new copy counts.
+    ///
     /// A partition without a leader has a finding of its own, and no other target would help it.
     static func waitingMoves(_ report: ClusterReport) -> [Finding] {
         // Without the controllers no move ends, and the list does not tell how far one has come.
         guard !report.moves.isEmpty, case .success = report.controllers else { return [] }
         // Others may reach a broker that only does not answer here.
         let away = report.brokersAway.filter { !report.cluster.unreachedBrokers.contains($0) }
-        let full = report.cluster.brokers.filter { $0.condition?.isFull == true }.map(\.id)
         let moves = Dictionary(report.moves.map { ($0.partition, $0) }) { first, _ in first }
         let waiting = report.shortages { topic, partition in
             guard partition.leader >= 0, let move = moves[PartitionName(topic, partition.id)]
             else { return [] }
-            let takers = move.fullTakers(among: report.cluster.brokers)
+            let partlyFull: [Int32] = report.fullDisks(topic, partition)
+            let takers: [Int32] =
+                move.fullTakers(among: report.cluster.brokers)
+                + partlyFull.filter { move.adding.contains($0) }
             return awaited(by: move, among: away) + takers.filter { !partition.inSync.contains($0) }
         }
         return waiting.map { shortage in
@@ -23,6 +27,9 @@ extension Finding {
             let hasWayBack = shortage.partitions.allSatisfy { number in
                 let move = moves[PartitionName(shortage.topic, number)]
                 return move?.adding.isEmpty == false || move?.removing.isEmpty == false
+            }
+            let full = report.cluster.brokers.filter { broker in
+                shortage.brokers.contains(broker.id) && (broker.condition?.diskState ?? 0) >= 2
             }
             return waitingMove(shortage, full: full, hasWayBack: hasWayBack)
         }
@@ -78,22 +85,39 @@ extension Finding {
         return absent.count * 2 >= target.count ? absent : absent.filter(move.adding.contains)
     }
 
+    /// `the disk of broker 3,5 and of /data on broker 4`.
+    private static func fullDisks(of brokers: [BrokerDescription]) -> String {
+        let whole: [Int32] = brokers.filter { $0.condition?.isFull == true }.map(\.id)
+        var names: [String] = whole.isEmpty ? [] : ["broker \(Words.list(whole.sorted()))"]
+        for broker in brokers {
+            let paths: [String] = broker.condition?.fullDirectories ?? []
+            names += paths.map { "\($0) on broker \(broker.id)" }
+        }
+        return "the disk of " + names.joined(separator: " and of ")
+    }
+
     private static func waitingMove(
         _ shortage: ClusterReport.Shortage,
-        full: [Int32],
+        full: [BrokerDescription],
         hasWayBack: Bool
     ) -> Finding {
         var (causes, remedies) = ([String](), [String]())
-        let away = shortage.brokers.filter { !full.contains($0) }
+        let away = shortage.brokers.filter { id in !full.contains { $0.id == id } }
         if !away.isEmpty {
             causes.append("broker \(Words.list(away)) is away")
             let disk = hasWayBack ? "" : ", with an empty disk if its own is lost"
             remedies.append("Bring back broker \(Words.list(away))\(disk).")
         }
-        let full = shortage.brokers.filter(full.contains)
         if !full.isEmpty {
-            causes.append("the disk of broker \(Words.list(full)) is full")
-            remedies.append("Make room on the disk of broker \(Words.list(full)).")
+            let disks = fullDisks(of: full)
+            causes.append("\(disks) is full")
+            remedies.append("Make room on \(disks).")
+        }
+        if full.contains(where: { $0.condition?.isFull != true }) {
+            remedies.append(
+                "A new copy does not change to another disk of its broker by itself: see "
+                    + "\"A move fills\" in martlet-operations(7)."
+            )
         }
         let isOne = shortage.partitions.count == 1
         let first = "\(shortage.topic)/\(shortage.partitions[0])"
