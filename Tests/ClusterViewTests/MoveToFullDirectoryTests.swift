@@ -70,4 +70,12 @@ import Testing
         let waiting = all.filter { $0.what.hasPrefix("A move waits") }
         #expect(waiting.isEmpty)
     }
+
+    @Test func `a thin topic is not to be reassigned while it is being moved`() {
+        let moving = findings(copyIn: "/roomy").last
+        #expect(moving?.what.hasPrefix("Topic t has only 2 copies") == true)
+        #expect(moving?.advice.hasPrefix("It is being moved: ") == true)
+        let refilled = findings(copyIn: "/roomy", adding: [], removing: []).last
+        #expect(refilled?.advice == "martlet cluster reassign t --to 1,2,4")
+    }
 }

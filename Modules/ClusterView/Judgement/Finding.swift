@@ -419,6 +419,9 @@ public struct Finding: Encodable, Equatable, Sendable {
         let first = areEnough ? "" : "When three brokers stay and have room: "
         let target = areEnough ? Words.list(brokers) : "BROKERS"
         let leaderless = Set(report.leaderless.map(\.topic))
+        // A copy that is only filled again where it was may be listed until it gets another one.
+        let moves = report.moves.filter { !$0.adding.isEmpty || !$0.removing.isEmpty }
+        let moving = Set(moves.map(\.partition.topic))
         return report.thinTopics.map { topic in
             let copies = report.copies(of: topic)
             let risk =
@@ -434,9 +437,13 @@ public struct Finding: Encodable, Equatable, Sendable {
                 begin, look for brokers that are away, full, leaving or at \
                 partitions_per_broker_max.
                 """
+            let afterMoves =
+                "\(later)It is being moved: look again when martlet cluster status shows no "
+                + "more moves of it."
+            let byHand = moving.contains(topic.name) ? afterMoves : reassign
             return Finding(
                 what: "Topic \(topic.name) has only \(report.fewestCopies(of: topic)): \(risk).",
-                advice: report.growingTopics.contains(topic.name) ? wait : reassign
+                advice: report.growingTopics.contains(topic.name) ? wait : byHand
             )
         }
     }
