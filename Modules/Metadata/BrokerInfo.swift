@@ -43,7 +43,8 @@ public struct BrokerInfo: Codable, Equatable, Sendable {
     public var listeners: [ListenerAddress]?
     /// Its data directories that were full when it last told; nil if there are none.
     ///
-    /// They get new replicas only if it has no other.
+    /// They get new replicas only if it has no other. A broker goes on naming one that was full
+    /// while another has far more room.
     public var fullDirectories: [DirectoryID]?
 
     private enum CodingKeys: String, CodingKey {

@@ -25,6 +25,8 @@ struct DiskView {
     var isLooking = false
     /// Whether a second has passed since the last look that tried again what waits for room.
     var isLookDue = false
+    /// Whether it has been full, and another disk has had far more room at every look since.
+    var wasFull = false
     /// How many of these looks there were.
     var dueLooks: UInt64 = 0
     /// Whether so little is left above the limit that clients could fill it within a second.
@@ -155,6 +157,7 @@ extension RaftManager {
             storage.disk.limits
         )
         storage.disk.state = state
+        storage.disk.wasFull = isSpared(storage)
         storage.metrics.state.set(state.rawValue)
         let limit = look.room.disk.bytesTotal / 100 * UInt64(storage.disk.limits.fullPercent)
         storage.disk.isNearLimit =
@@ -195,9 +198,21 @@ extension RaftManager {
     /// Whether no data directory has room for records, as of the last look.
     public var areAllDisksFull: Bool { storages.allSatisfy { $0.disk.state == .full } }
 
-    /// The data directories that have no room for records, as of the last look.
-    public var fullDirectories: [DirectoryID] {
-        storages.filter { $0.disk.state == .full }.map(\.log.directoryID)
+    /// The data directories that new replicas should avoid, as of the last look.
+    ///
+    /// These are the full ones, and those that were full, for as long as another has more than
+    /// twice their room. A move that is taken back leaves the room that was too little for it, and
+    /// its next try would fill the same disk again.
+    public var sparedDirectories: [DirectoryID] {
+        storages.filter { isSpared($0) }.map(\.log.directoryID)
+    }
+
+    /// Of the disks that are not full, the one with the most room is never spared.
+    private func isSpared(_ storage: StorageDirectory) -> Bool {
+        if storage.disk.state == .full { return true }
+        guard storage.disk.wasFull else { return false }
+        let room = storage.disk.bytesFree
+        return storages.contains { $0.disk.state != .full && $0.disk.bytesFree / 2 > room }
     }
 
     /// How much room the own disk has, as of the last look; of several, the one with the least.

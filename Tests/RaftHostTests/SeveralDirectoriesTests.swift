@@ -119,6 +119,31 @@ import Testing
         try write("again", to: Self.other, in: cluster)
     }
 
+    @Test func `a disk that was full is spared while another has far more room`() throws {
+        let cluster = try started()
+        try watchDisks(cluster)
+        let host = cluster.hosts[0]
+        let manager = try #require(host.manager)
+        let files = try #require(host.second)
+        let (first, second) = (manager.directories[0], manager.directories[1])
+        func fillAndFree() {
+            files.setCapacity(files.usedBytes)
+            #expect(cluster.run { manager.diskState == .full })
+            #expect(manager.sparedDirectories == [second.directoryID])
+            files.setCapacity(files.usedBytes + (1 << 30))
+            #expect(cluster.run { manager.diskState == .ample })
+            #expect(manager.sparedDirectories == [second.directoryID])
+        }
+        #expect(manager.sparedDirectories.isEmpty)
+        fillAndFree()
+        files.setCapacity(nil)
+        #expect(cluster.run { manager.sparedDirectories.isEmpty })
+        // It is never spared in favour of a disk that is full now.
+        fillAndFree()
+        host.files.setCapacity(host.files.usedBytes)
+        #expect(cluster.run { manager.sparedDirectories == [first.directoryID] })
+    }
+
     @Test func `a leader on a full disk hands over, and those on its other disk stay`() throws {
         let cluster = try started()
         try watchDisks(cluster)

@@ -127,7 +127,7 @@ extension ControllerLink {
         let start = NIODeadline.now()
         let (request, controllers) = try await broker.run { broker in
             let hangs = broker.troubles.contains { $0.kind == .hangingWrites }
-            let full = broker.shard.manager.fullDirectories
+            let full = broker.shard.manager.sparedDirectories
             let request = BrokerHeartbeatRequest(
                 session: registration.session,
                 metadataVersion: broker.metadata.version,

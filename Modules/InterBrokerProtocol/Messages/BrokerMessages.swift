@@ -202,7 +202,8 @@ public struct BrokerHeartbeatRequest: InterBrokerRequest {
     public var hasHangingWrites: Bool?
     /// True if all its disks are full; otherwise nil, as from older releases.
     public var hasFullDisks: Bool?
-    /// Its data directories whose disks are full; nil if there are none, as from older releases.
+    /// Its data directories whose disks are full, or were and still have far less room than
+    /// another; nil if there are none, as from older releases.
     public var fullDirectories: [DirectoryID]?
     /// The moving groups that it leads and whose copy there has lost entries; nil if there are
     /// none, as from older releases.
