@@ -133,7 +133,7 @@ extension MetadataCommand {
             guard let partition = metadata.partition(move.group) else { return nil }
             let name = partition.topicPartition
             let target = move.brokers.map { "to brokers \(Self.list($0.map(\.description)))" }
-            text = "Moved partition \(name) \(target ?? "back to where it was")"
+            text = "Began to move partition \(name) \(target ?? "back to where it was")"
             return (.clusterChanged, .alter, .topic(partition.topic.text), text)
         case .emptyPartition(let emptying):
             guard let partition = metadata.partition(emptying.group) else { return nil }

@@ -90,7 +90,8 @@ import Testing
         #expect(move.record(in: cluster.metadata, version: 9, from: CommandOrigin()) == nil)
         let record = try #require(move.record(in: cluster.metadata, version: 9, from: alice))
         #expect(record.kind == .clusterChanged && record.resource == "Topic orders")
-        #expect(record.text.hasPrefix("Moved partition orders-0 to brokers 3, 2 (User:alice"))
+        let words = "Began to move partition orders-0 to brokers 3, 2 (User:alice"
+        #expect(record.text.hasPrefix(words))
     }
 
     @Test func `a recovery is told, and a replacement by the cluster itself is not`() throws {
