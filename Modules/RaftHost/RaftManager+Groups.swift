@@ -138,7 +138,7 @@ extension RaftManager {
                 passes: { row, entry in
                     let isKnown = row.type == .normal || row.index <= log.confIndex
                     let isLost = Self.isLost(entry, in: log, known: known)
-                    guard isLost, isKnown, stateMachine.lost(row) else { return false }
+                    guard isLost, isKnown, lose(row, of: log, stateMachine) else { return false }
                     replayed.damaged.append(entry)
                     last = row
                     return true

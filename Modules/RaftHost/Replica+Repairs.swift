@@ -410,3 +410,13 @@ extension Replica {
         return log.pass(over: damage, from: index)
     }
 }
+
+extension RaftManager {
+    /// Lets a state machine save what it can of a damaged entry at a start; false if it must stop.
+    func lose(_ row: EntryRow, of log: GroupLog, _ stateMachine: any StateMachine) -> Bool {
+        if let remains = storage(of: log).log.remains(of: row, in: log.identity.group) {
+            stateMachine.salvage(row, from: remains)
+        }
+        return stateMachine.lost(row)
+    }
+}

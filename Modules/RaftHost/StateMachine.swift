@@ -36,6 +36,11 @@ public protocol StateMachine: AnyObject {
     /// The answer is false if the state means nothing without it; then the replica falls silent.
     func lost(_ row: EntryRow) -> Bool
 
+    /// Takes what it can verify of a damaged command at the start, before it hears of its loss.
+    ///
+    /// - Parameter remains: the bytes on disk, any of which may be wrong.
+    func salvage(_ row: EntryRow, from remains: [UInt8])
+
     /// Learns of an entry that entered this replica's log and may still be cut off again.
     func appended(_ row: EntryRow, _ payload: Payload)
 
@@ -136,6 +141,9 @@ extension StateMachine {
 
     /// The state cannot do without an entry: later ones depend on it.
     public func lost(_ row: EntryRow) -> Bool { false }
+
+    /// Nothing can be verified.
+    public func salvage(_ row: EntryRow, from remains: [UInt8]) {}
 
     /// Nothing to do.
     public func configurationChanged(_ configuration: ConfState) {}

@@ -1,5 +1,6 @@
 import Disk
 public import Model
+import NIOCore
 
 extension LogDirectory {
     /// Calls `body` with every entry of `from ... to`, read from disk; blocks.
@@ -40,5 +41,21 @@ extension LogDirectory {
         try refusedReads.watch(writer.files) { files throws(RaftLogError) in
             try scan(reader.through(files))
         }
+    }
+
+    /// What stands on disk in the place of a damaged command, not verified; blocks.
+    ///
+    /// Zeros stand for what cannot be read. The answer is nil for any other entry.
+    /// - Thread: as for a scan, which may be under way.
+    public func remains(of row: EntryRow, in group: RaftGroupID) -> [UInt8]? {
+        guard row.isCommand, row.flags.contains(.side), !row.flags.contains(.lost),
+            let store = writer.store(of: group)
+        else { return nil }
+        let reader = segmentsAtStart(store)
+        guard let span = reader.view.span(holding: row.index) else { return nil }
+        var buffer = ByteBufferAllocator().buffer(capacity: row.length)
+        try? reader.read(reader.source(span, "side"), row.length, at: row.position, into: &buffer)
+        let bytes: [UInt8] = buffer.withUnsafeReadableBytes { Array($0) }
+        return bytes + [UInt8](repeating: 0, count: row.length - bytes.count)
     }
 }

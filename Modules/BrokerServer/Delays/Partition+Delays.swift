@@ -44,6 +44,15 @@ extension Partition {
         return false
     }
 
+    /// Keeps the whole messages of a note that is damaged in the only copy.
+    public func salvage(_ row: EntryRow, from remains: [UInt8]) {
+        let held = delays?.held ?? HeldMessages()
+        guard let found = DelayNote.salvage(remains, checksum: row.payloadCRC, held: held) else {
+            return
+        }
+        makeDelays().take(found.note, headBytes: found.headBytes, row)
+    }
+
     /// Goes on from a saved state; false if its section cannot be read.
     func restoreDelays(_ section: [UInt8]?) -> Bool {
         guard let section else {
