@@ -274,6 +274,10 @@ Share groups, backups and new copies stop there, too. All of them go on once the
 those before them are deleted; the later ones stay:
 martlet topic trim @MARTLET_TOPIC@ --partition @MARTLET_PARTITION@ --before N
 A topic that begins with a dash comes last, behind the options and "--".
+An entry with "no records" may have held delayed messages, or said what became of them. If that is
+lost, a cancelled message is delivered, a delivered one comes again, and a half message that was
+rolled back or committed is prepared again. Look at martlet delayed list, and cancel or decide
+these again; see martlet-delays(7).
 In __consumer_offsets and __transaction_state, groups and transactions go on, but that one change
 may be forgotten. Read about internal topics in martlet-operations(7), then trim with --before end.
 Partitions with three replicas repair such an entry by themselves. Check the disk and the memory
