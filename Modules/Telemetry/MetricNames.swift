@@ -387,7 +387,7 @@ extension MetricName {
         """
         1 while a broker needs attention, by kind: groups, transactional_ids, transactions, \
         share_groups, delayed_messages, connections and client_memory lack room, or damaged \
-        delayed_messages hold up new copies; compaction fails; \
+        delayed_messages would hold up new copies; compaction fails; \
         damaged_data; missing_directory; older_controllers; stale_metadata; hanging_reads; \
         hanging_writes; late_writes; lost_state; lost_records; stalled_copy; stalled_move; \
         stalled_transaction; other_members; internal_topic; refused_settings; unknown_room; a \

@@ -154,7 +154,7 @@ enum Trouble: Equatable, Sendable {
         case .unmovedMessages(let topic, let number):
             "there is no room on its disk to move the delayed messages of \(topic)-\(number)"
         case .damagedMessages(let topic, let number, _):
-            "damaged delayed messages of \(topic)-\(number) hold up new copies"
+            "damaged delayed messages of \(topic)-\(number) would hold up new copies"
         case .connections(let refusal): "new clients are refused: \(refusal)"
         case .clientMemory: "requests wait, because client_memory_bytes is used up"
         case .compaction(let topic, let number): "\(topic)-\(number) cannot be compacted"

@@ -140,6 +140,7 @@ import Testing
             try await broker.reference.run { $0.shard.shared.limits.troubles.current() }
                 == [expected]
         }
+        #expect(expected.what.hasSuffix("would hold up new copies"))
         #expect(expected.advice.hasSuffix("martlet delayed cancel t/0 \(id)"))
 
         try await broker.reference.run { broker in
