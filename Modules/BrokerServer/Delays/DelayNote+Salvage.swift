@@ -20,10 +20,12 @@ extension DelayNote {
     ///   - held: the messages before this entry.
     static func salvage(_ payload: [UInt8], checksum: UInt32, held: HeldMessages) -> Salvaged? {
         guard payload.count > start else { return nil }
-        return salvageMove(payload, held) ?? salvageHead(payload, checksum)
+        return salvageHead(payload, checksum) ?? salvageMove(payload, held)
     }
 
     /// Believes each step that moves a message which is held, and which no other step names.
+    ///
+    /// A step beside it must bear it out: a wrong id would give a message another one's bytes.
     private static func salvageMove(_ payload: [UInt8], _ held: HeldMessages) -> Salvaged? {
         guard let (beginning, headBytes) = readBeginning(payload[start...]),
             start + headBytes < payload.count, (headBytes - fixedBytes) % moveBytes == 0
@@ -37,8 +39,12 @@ extension DelayNote {
         }
         var note = DelayNote(time: beginning.time)
         var isOfUse = false
-        for (kind, id, length) in written {
-            if kind == moveKind, mentions[id] == 1, let message = held.messages[id] {
+        let isInOrder: [Bool] = inOrder(written.map { $0.1 }, held)
+        for (place, step) in written.enumerated() {
+            let (kind, id, length) = step
+            if kind == moveKind, isInOrder[place], mentions[id] == 1,
+                let message = held.messages[id]
+            {
                 note.steps.append(.move(id: id, length: message.length))
                 isOfUse = true
             } else {
@@ -50,6 +56,26 @@ extension DelayNote {
             messages.contains(where: StoredMessage.isWhole)
         else { return nil }
         return (note, headBytes)
+    }
+
+    /// For each id, whether it and one of the two before or behind it follow the held messages.
+    ///
+    /// A leader moves messages in the order of their ids, and seldom leaves one out.
+    private static func inOrder(_ ids: [UInt64], _ held: HeldMessages) -> [Bool] {
+        var found = [Bool](repeating: false, count: ids.count)
+        for (place, id) in ids.enumerated() where held.messages[id] != nil {
+            var other: Int = place
+            held.messages.visit(after: id) { (message: HeldMessage) -> Bool in
+                other += 1
+                guard other < ids.count else { return false }
+                if ids[other] == message.id {
+                    found[place] = true
+                    found[other] = true
+                }
+                return other < place + 2
+            }
+        }
+        return found
     }
 
     /// Believes the whole head if the damage lies behind it.

@@ -61,6 +61,26 @@ import Testing
         }
     }
 
+    @Test func `a wrong id gives no message the bytes of another`() {
+        var held = HeldMessages()
+        let note = DelayNote(time: 5, steps: adds + adds + adds)
+        held.take(note, headBytes: 0, at: 7, term: 1) { _ in }
+        let base: UInt64 = 7 << 20
+        let ids: [UInt64] = [base + 3, base + 4, base + 5]
+        let moves = ids.map { DelayNote.Step.move(id: $0, length: Self.length) }
+        let checksum: UInt32 = crc32c(payload(moves))
+        let others: [UInt64] = [0, 1, 2, 6, 7, 8]
+        for place in moves.indices {
+            for other in others {
+                var steps: [DelayNote.Step] = moves
+                steps[place] = .move(id: base + other, length: Self.length)
+                let found = DelayNote.salvage(payload(steps), checksum: checksum, held: held)
+                steps[place] = .move(id: 0, length: Self.length)
+                #expect(found?.note.steps == steps, "step \(place) names \(other)")
+            }
+        }
+    }
+
     private func messages(_ broker: TestBroker) async throws -> [HeldMessage] {
         try await broker.reference.run { broker -> [HeldMessage] in
             var messages: [HeldMessage] = []
