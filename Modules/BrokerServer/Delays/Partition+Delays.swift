@@ -51,6 +51,10 @@ extension Partition {
             return
         }
         makeDelays().take(found.note, headBytes: found.headBytes, row)
+        // Otherwise the producer's repetition of that batch would add its messages again.
+        guard let producer = found.note.producer else { return }
+        let time: Int64 = found.note.time
+        producers.commit(producer, index: row.index.rawValue, baseOffset: -1, timestamp: time)
     }
 
     /// Goes on from a saved state; false if its section cannot be read.

@@ -111,7 +111,8 @@ import Testing
         try await first.createTopic("t", configs: ["martlet.delay.enable": "true"])
         let client = try await first.client()
         let values: [String] = ["stricken", "second", "third"]
-        let batch = try SampleRecord.batch(values.map { SampleRecord($0, ["martlet-delay": "1h"]) })
+        let records: [SampleRecord] = values.map { SampleRecord($0, ["martlet-delay": "1h"]) }
+        let batch = try SampleRecord.batch(records, producer: (7, 0, 0))
         #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)
         try await eventually { try await messages(first).count == 3 }
         let added = try await messages(first)
@@ -127,6 +128,11 @@ import Testing
 
         let broker = try await TestBroker.start(after: first)
         try await eventually("all are held") { try await messages(broker).count == 3 }
+        // The producer may not have heard the answer: its repetition adds nothing.
+        let again = try await broker.client()
+        try await eventually("the repetition is answered") {
+            try await ServingTests.produce(again, "t", batch).errorCode == 0
+        }
         let after = try await messages(broker)
         #expect(after.map { $0.id } == before.map { $0.id })
         // The leader may have moved the whole ones again by now.
