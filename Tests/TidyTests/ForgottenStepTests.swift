@@ -61,4 +61,14 @@ import Testing
         }
         #expect(count > 50)
     }
+
+    /// Without a locale, as in a new container, grep reads a pattern in brackets byte by byte.
+    @Test func `the check has only ASCII in brackets`() {
+        let lines = repository.lines("Tools/check")
+        #expect(lines.count > 100)
+        for line in lines {
+            let insides = line.split(separator: "[").dropFirst().map { $0.prefix { $0 != "]" } }
+            #expect(insides.joined().allSatisfy { $0.isASCII }, "\(line)")
+        }
+    }
 }
