@@ -12,13 +12,7 @@ import Testing
     @Test(arguments: [("martlet-delay", 20), ("martlet-prepare", 2)])
     func `messages count before their commit`(header: String, allowed: Int) async throws {
         let broker = try await TestBroker.start(change: { $0.delays.messagesMax = 20 })
-        let configs = ["martlet.delay.enable": "true"]
-        try await broker.reference.run {
-            $0.topicCreator.create(
-                NewTopic(name: "t", partitions: 1, replicationFactor: 1, configs: configs)
-            )
-        }
-        await broker.waitForLeaders(of: "t")
+        try await broker.createTopic("t", configs: ["martlet.delay.enable": "true"])
         let client = try await broker.client()
         // The leader is confirmed after this.
         #expect(try await ServingTests.produce(client, "t", testBatch(["plain"])).errorCode == 0)

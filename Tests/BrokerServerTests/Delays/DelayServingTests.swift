@@ -16,20 +16,15 @@ import Testing
 
 /// Delays, retries and half messages at a whole broker.
 @Suite(.timeLimit(.minutes(2))) struct DelayServingTests {
-    private let inAnHour = ["martlet-delay": "1h"]
+    let inAnHour = ["martlet-delay": "1h"]
 
-    private func create(
+    func create(
         _ name: String,
         _ configs: [String: String] = [:],
         at broker: TestBroker
     ) async throws {
         let all = configs.merging(["martlet.delay.enable": "true"]) { own, _ in own }
-        try await broker.reference.run {
-            $0.topicCreator.create(
-                NewTopic(name: name, partitions: 1, replicationFactor: 1, configs: all)
-            )
-        }
-        await broker.waitForLeaders(of: name)
+        try await broker.createTopic(name, configs: all)
     }
 
     /// Sets the broker's clock two hours ahead.
@@ -58,7 +53,7 @@ import Testing
     }
 
     @discardableResult
-    private func write(
+    func write(
         _ records: [SampleRecord],
         _ client: TestClient,
         sequence: Int32? = nil
@@ -90,7 +85,7 @@ import Testing
         return records
     }
 
-    private func list(_ client: TestClient) async throws -> ListDelayedMessagesResponse {
+    func list(_ client: TestClient) async throws -> ListDelayedMessagesResponse {
         var request = ListDelayedMessagesRequest()
         (request.topicName, request.countMax) = ("t", 10)
         return try await client.call(
@@ -101,7 +96,7 @@ import Testing
         )
     }
 
-    private func decide(
+    func decide(
         _ action: Int8,
         ids: [Int64] = [],
         names: [String] = [],
