@@ -21,6 +21,11 @@ extension ClusterTests {
         }
 
         private static let budget = 256 << 20
+        /// Room for memory that is free again, but that the heap of each thread keeps.
+        ///
+        /// How much that is depends on the order of events: the process grows by 185 to 275 MiB.
+        /// With a budget that is twice as large, it grows by more than 350 MiB.
+        private static let keptBytesMax = budget / 4
         /// Connections that are open and ask nothing; each may cost this much.
         private static let idleCount = Places.count("MARTLET_IDLE_CLIENTS", default: 1_000)
         private static let idleBytesMax = 16 << 10
@@ -51,7 +56,8 @@ extension ClusterTests {
                 print("clients: \(ran.output)", terminator: "")
                 let report = try JSONDecoder().decode(Report.self, from: Data(ran.output.utf8))
                 let growth = report.residentPeak - report.residentBefore
-                #expect(growth <= Self.budget + Self.idleCount * Self.idleBytesMax)
+                let idleBytes = Self.idleCount * Self.idleBytesMax
+                #expect(growth <= Self.budget + Self.keptBytesMax + idleBytes, "\(ran.output)")
                 #expect(broker.isRunning)
                 #expect(report.alone.count > 0 && report.attacked.count > 0, "\(ran.output)")
             }
