@@ -149,14 +149,14 @@ final class ClientConnections {
         watch.look(at: now, logger)
         memory.lookForShortage(at: now)
         if memory.isShort { endWaitsThatHoldMemory() }
+        connectionsGauge.set(connections.count)
+        metrics.clientMemory.set(memory.held + memory.reserve.lent)
         guard ticks % 100 == 0 else { return }
         let limit = now - options.idleMax
         for connection in connections.values
         where connection.isQuiet && connection.lastActivity < limit {
             connection.close(.idle)
         }
-        connectionsGauge.set(connections.count)
-        metrics.clientMemory.set(memory.held + memory.reserve.lent)
     }
 
     /// Answers all waiting fetches because the rights have changed; their clients will ask again.

@@ -3,6 +3,7 @@ import Metadata
 import Model
 import NIOCore
 import NIOEmbedded
+import Telemetry
 import Testing
 
 @testable import BrokerServer
@@ -53,6 +54,19 @@ import Testing
         #expect(manual.broker.memory.held > begun * KafkaRequest.objectBytes)
         #expect(try Self.finish(manual) == Self.count)
         #expect(manual.broker.memory.held == 0)
+    }
+
+    @Test func `the metrics show connections and their memory after a second`() throws {
+        let manual = try Self.start()
+        defer { manual.close() }
+        manual.receive(Self.produces(acks: -1), on: try manual.connect())
+        Self.passTurns(manual)
+        manual.broker.clients.tick(10, at: .now())
+        let registry = manual.broker.metrics.registry
+        #expect(registry.value(.clientMemory) == Double(manual.broker.memory.held))
+        #expect(registry.value(.connections, ["listener": "client"]) == 1)
+        #expect(manual.broker.memory.held > 0)
+        #expect(try Self.finish(manual) == Self.count)
     }
 
     @Test func `produces with acks=0 that wait for the disk outlast their connection`() throws {
