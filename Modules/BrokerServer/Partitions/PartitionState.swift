@@ -210,6 +210,8 @@ extension ProducerState {
                     Remembered(firstSequence: first, lastSequence: last, baseOffset: offset)
                 )
             }
+            // A longer list would grow with each batch, until its count no longer fits a byte.
+            batches.removeFirst(max(0, batches.count - Self.batchesMax))
             producers[id] = Producer(epoch: epoch, batches: batches, index: index)
         }
         var transactions = TransactionHistory()

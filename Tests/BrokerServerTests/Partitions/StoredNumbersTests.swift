@@ -52,4 +52,36 @@ import Testing
         #expect(ShareNote([1, 0, 1, 97, 2]) != nil)
         #expect(ShareNote([1, 0, 1, 255, 2]) == nil)
     }
+
+    @Test func `a producer with too many batches can be saved again`() throws {
+        var batches: [ProducerState.Remembered] = []
+        for number in Int32(0)..<Int32(255) {
+            let one = ProducerState.Remembered(
+                firstSequence: number,
+                lastSequence: number,
+                baseOffset: Int64(number)
+            )
+            batches.append(one)
+        }
+        let state = PartitionState(
+            highWatermark: 255,
+            acceptedTarget: 0,
+            history: LogHistory(),
+            producers: ProducerState(
+                producersMax: 9,
+                committed: [7: ProducerState.Producer(epoch: 0, batches: batches, index: 255)],
+                lostIndex: 0,
+                transactions: TransactionHistory()
+            )
+        )
+        var read = try #require(PartitionState(state.encoded(), producersMax: 9))
+        let next = ProducerBatch(producerID: 7, epoch: 0, firstSequence: 255, recordCount: 1)
+        read.producers.commit(next, index: 256, baseOffset: 255)
+        let kept: [ProducerState.Remembered] = read.producers.committed[7]?.batches ?? []
+        let offsets: [Int64] = kept.map { $0.baseOffset }
+        let expected: [Int64] = [251, 252, 253, 254, 255]
+        try #require(offsets == expected)
+        let saved: [UInt8] = read.encoded()
+        #expect(PartitionState(saved, producersMax: 9) != nil)
+    }
 }
