@@ -307,7 +307,9 @@ extension HeldMessages {
             let (id, due, entry, position, length, number) = buffer.readMultipleIntegers(
                 as: (UInt64, Int64, UInt64, UInt32, UInt32, UInt8).self
             ),
-            let kind = HeldMessage.Kind(rawValue: number), entry > 0
+            let kind = HeldMessage.Kind(rawValue: number),
+            // `visit` would miss such a message: the next state would count it and lack it.
+            id > 0, entry > 0, entry < UInt64.max
         else { return false }
         let message = HeldMessage(
             id: id,

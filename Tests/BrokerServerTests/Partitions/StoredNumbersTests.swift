@@ -84,4 +84,17 @@ import Testing
         let saved: [UInt8] = read.encoded()
         #expect(PartitionState(saved, producersMax: 9) != nil)
     }
+
+    @Test func `no message is held that the next saved state would lack`() {
+        var held = HeldMessages()
+        let note = DelayNote(time: 1, steps: [.add(.delayed, due: 1, name: "", length: 20)])
+        held.take(note, headBytes: 0, at: 7, term: 1) { _ in }
+        let whole: [UInt8] = held.encoded()
+        #expect(HeldMessages.read(whole) != nil)
+        var (withoutID, inLastEntry) = (whole, whole)
+        for place in 4..<12 { withoutID[place] = 0 }
+        for place in 20..<28 { inLastEntry[place] = 255 }
+        #expect(HeldMessages.read(withoutID) == nil)
+        #expect(HeldMessages.read(inLastEntry) == nil)
+    }
 }
