@@ -172,7 +172,9 @@ extension ByteBuffer {
         guard let count = readInteger(as: UInt32.self) else { return nil }
         var runs: [ShareRun] = []
         for _ in 0..<count {
+            // The offset behind a run becomes the end of its group, which has to be read again.
             guard let first = readOffset(), let last = readOffset(), first <= last,
+                last < Int64.max >> 1,
                 first > runs.last?.last ?? -1, let deliveries = readInteger(as: Int16.self),
                 let state = readState()
             else { return nil }

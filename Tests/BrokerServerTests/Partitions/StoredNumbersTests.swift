@@ -97,4 +97,18 @@ import Testing
         #expect(HeldMessages.read(withoutID) == nil)
         #expect(HeldMessages.read(inLastEntry) == nil)
     }
+
+    @Test func `no note gives a share group an end that cannot be read again`() throws {
+        func bytes(last: Int64) -> [UInt8] {
+            ShareNote(group: "g", content: .change([ShareRun(first: 0, last: last)])).encoded()
+        }
+        let highest: Int64 = Int64.max >> 1
+        let (tooFar, farthest) = (bytes(last: highest), bytes(last: highest - 1))
+        #expect(ShareNote(tooFar) == nil)
+        let note = try #require(ShareNote(farthest))
+        var table = ShareTable()
+        table.apply(note, logStart: 0)
+        let again: ShareTable? = ShareTable(table.encoded())
+        #expect(again == table)
+    }
 }
