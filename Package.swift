@@ -412,7 +412,8 @@ let plainTests: [Target] = modules.filter { module in
 let decoders: Imports = [
     "Captures", "Model", "Raft", "RecordBatch", "Metadata", "KafkaProtocol", "InterBrokerProtocol",
     "Systemd", "Disk", "Compression", "Settings", "RaftLog", "KafkaClient", "JournalHistory",
-    "RaftHost", "RaftTransport", "BrokerServer", "Controller", "Security", "ActivityLog", nioCore,
+    "RaftHost", "RaftTransport", "BrokerServer", "Controller", "Security", "ActivityLog", "Backup",
+    nioCore,
 ]
 
 /// Tests that drive real daemons and clients; they need MARTLET_SLOW=1.

@@ -105,7 +105,8 @@ public struct BackupFolder: Sendable {
     private static let head = ["{\"checksum\":\"", "\",\"manifest\":"]
     private static let headSize = head[0].utf8.count + 8 + head[1].utf8.count
 
-    private static func frame(_ text: some Collection<UInt8>) -> [UInt8] {
+    /// The whole file: the text of a manifest, and its checksum.
+    static func frame(_ text: some Collection<UInt8>) -> [UInt8] {
         let digits = String(crc32c(Array(text)), radix: 16)
         let checksum = String(repeating: "0", count: 8 - digits.count) + digits
         return Array("\(head[0])\(checksum)\(head[1])".utf8) + text + Array("}\n".utf8)

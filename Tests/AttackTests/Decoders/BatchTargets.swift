@@ -44,7 +44,7 @@ extension FuzzTarget {
     }
 
     /// A batch whose size and checksum are right, whatever is in it.
-    private static func sealed(_ bytes: [UInt8]) -> [UInt8] {
+    static func sealed(_ bytes: [UInt8]) -> [UInt8] {
         guard bytes.count >= RecordBatchHeader.size else { return bytes }
         func big(_ value: UInt32) -> [UInt8] { withUnsafeBytes(of: value.bigEndian) { Array($0) } }
         var batch = bytes

@@ -19,11 +19,13 @@ struct FuzzTarget: Sendable {
         self.decode = decode
     }
 
-    /// Together they reach every decoder of sockets and files.
+    /// The README of AttackTests names the decoders of sockets and files that they do not reach.
     static let all: [FuzzTarget] = [
         kafkaRequests, kafkaResponses, recordBatches, compression, interBroker, raftStream,
         groupRecords, transactionRecords, writeAheadLog, segments, checkpoints, snapshots, metadata,
-        metadataJournal, settings, journalExport, logins, history,
+        metadataJournal, settings, journalExport, logins, history, delaySalvage, delayNotes,
+        heldMessages, shareGroups, partitionStates, producedRecords, subscriptions, mirrorPositions,
+        backups,
     ]
 
     /// The input in two pieces, as a stream may bring it; its first byte says where it is cut.
