@@ -84,6 +84,8 @@ public struct AuditTrail: Sendable {
         public var isTooNew = false
         /// The id of its cluster, if that is not the one that was asked; nothing is compared then.
         public var otherCluster: String?
+        /// How many lines a limit has left out, if this one stands for them.
+        public var count: Int64?
     }
 
     /// What the controllers know.
@@ -181,6 +183,7 @@ extension AuditTrail.Line {
         resource = entry.fields["MARTLET_RESOURCE"]
         rule = entry.fields["MARTLET_RULE"]
         text = entry.message
+        count = entry.number("MARTLET_COUNT")
         version = entry.number(AuditEvent.changeField)
     }
 

@@ -32,13 +32,46 @@ struct RefusalLimit {
     static let firstLinesMax = 500
     /// The same for all together.
     private static let allFirstLinesMax = 2_000
+    /// The most attempts of one principal that have a report of their own in a window.
+    static let reportsMax = 50
 
-    private struct Count {
-        var lines = 0
-        /// How many lines were left out because this was too many.
-        var left = 0
+    /// What is allowed above the limits.
+    private enum Room {
+        /// The first line of an attempt.
+        case first
+        /// A report that counts only one attempt.
+        case report
+
+        /// How many there may be in a window, for one principal and for all together.
+        var most: (one: Int, all: Int) {
+            switch self {
+            case .first: (RefusalLimit.firstLinesMax, RefusalLimit.allFirstLinesMax)
+            case .report: (RefusalLimit.reportsMax, 4 * RefusalLimit.reportsMax)
+            }
+        }
+    }
+
+    /// Who uses a room; nil stands for all together.
+    private struct Account: Hashable {
+        var room: Room
+        var who: String?
+    }
+
+    /// Lines that were left out, and are reported together.
+    private struct Left {
         /// The first of them.
-        var example: LogEntry?
+        let example: LogEntry
+        var count = 0
+        /// The fields that are the same in all of them.
+        var shared = [
+            "MARTLET_ADDRESS", "MARTLET_OPERATION", "MARTLET_PRINCIPAL", "MARTLET_RESOURCE",
+        ]
+
+        mutating func add(_ entry: LogEntry) {
+            count += 1
+            let first = example
+            shared.removeAll { entry.value(of: $0) != first.value(of: $0) }
+        }
     }
 
     /// The most lines of one event for a principal at an address.
@@ -51,12 +84,13 @@ struct RefusalLimit {
     let window: Duration
 
     /// Only lines that are written add keys, so that `eventLinesMax` limits their number, too.
-    private var counts: [Key: Count] = [:]
+    private var counts: [Key: Int] = [:]
     /// The attempts of which a line was written.
     private var told: Set<Attempt> = []
-    /// How many lines were written above the limits, by principal or address.
-    private var firstLines: [String: Int] = [:]
-    private var allFirstLines = 0
+    /// How much was allowed above the limits.
+    private var used: [Account: Int] = [:]
+    /// What was left out: by attempt, or else by the limit that was reached and the operation.
+    private var left: [Attempt: Left] = [:]
     private var windowEnd: ContinuousClock.Instant?
 
     init(
@@ -89,16 +123,17 @@ struct RefusalLimit {
             (Key(event: event), eventLinesMax),
         ]
         let attempt = Self.attempt(entry, by: keys[0].0)
-        for (key, most) in keys {
-            guard var count = counts[key], count.lines >= most else { continue }
+        for (key, most) in keys where counts[key, default: 0] >= most {
             if let attempt, admitsFirst(attempt) { return true }
-            count.left += 1
-            if count.example == nil { count.example = entry }
-            counts[key] = count
+            var subject = Attempt(who: key, operation: entry.value(of: "MARTLET_OPERATION"))
+            if let attempt, left[attempt] != nil || take(.report, for: attempt) {
+                subject = attempt
+            }
+            left[subject, default: Left(example: entry)].add(entry)
             nextReport = end
             return false
         }
-        for (key, _) in keys { counts[key, default: Count()].lines += 1 }
+        for (key, _) in keys { counts[key, default: 0] += 1 }
         if let attempt { told.insert(attempt) }
         return true
     }
@@ -118,12 +153,21 @@ struct RefusalLimit {
 
     /// Whether a line above the limits is written, because none has told of the same attempt.
     private mutating func admitsFirst(_ attempt: Attempt) -> Bool {
+        guard !told.contains(attempt), take(.first, for: attempt) else { return false }
+        told.insert(attempt)
+        return true
+    }
+
+    /// Counts one more use of a room; false if it is full.
+    private mutating func take(_ room: Room, for attempt: Attempt) -> Bool {
         let who = (attempt.resource == nil ? attempt.who.address : attempt.who.principal) ?? ""
-        guard allFirstLines < Self.allFirstLinesMax,
-            firstLines[who, default: 0] < Self.firstLinesMax, told.insert(attempt).inserted
-        else { return false }
-        firstLines[who, default: 0] += 1
-        allFirstLines += 1
+        let one = Account(room: room, who: who)
+        let all = Account(room: room)
+        guard used[one, default: 0] < room.most.one, used[all, default: 0] < room.most.all else {
+            return false
+        }
+        used[one, default: 0] += 1
+        used[all, default: 0] += 1
         return true
     }
 
@@ -135,31 +179,34 @@ struct RefusalLimit {
 
     /// What was left out in this window up to now; then a new window begins.
     mutating func lastReports() -> [LogEntry] {
-        let left = counts.filter { $0.value.left > 0 }
+        let lines: [LogEntry] = left.map { report($0.key.who.event, $0.value) }
         begin()
-        return left.compactMap { report($0.key, $0.value) }.sorted { $0.message < $1.message }
+        return lines.sorted { $0.message < $1.message }
     }
 
     private mutating func begin() {
         counts = [:]
-        (told, firstLines, allFirstLines) = ([], [:], 0)
+        told = []
+        used = [:]
+        left = [:]
         windowEnd = nil
         nextReport = nil
     }
 
     /// The line has the fields that all those left out have in common.
-    private func report(_ key: Key, _ count: Count) -> LogEntry? {
-        guard let example = count.example else { return nil }
+    private func report(_ event: String, _ lines: Left) -> LogEntry {
+        let example = lines.example
         var metadata: Logger.Metadata = [
-            "message-id": "\(key.event)", "MARTLET_COUNT": "\(count.left)",
+            "message-id": "\(event)", "MARTLET_COUNT": "\(lines.count)",
         ]
-        if let address = key.address { metadata["MARTLET_ADDRESS"] = "\(address)" }
-        if let principal = key.principal { metadata["MARTLET_PRINCIPAL"] = "\(principal)" }
+        for name in lines.shared {
+            if let value = example.value(of: name) { metadata[name] = "\(value)" }
+        }
         return LogEntry(
             level: example.level,
             message: """
-                and \(count.left) more in the last \(window.components.seconds) s; the first was: \
-                \(example.message)
+                and \(lines.count) more in the last \(window.components.seconds) s; \
+                the first was: \(example.message)
                 """,
             metadata: metadata,
             label: example.label

@@ -139,4 +139,11 @@ import Testing
         let other = try entry(1, "Moving partition t-0", change: 1, by: nil)
         #expect(flaws(AuditTrail([other], known: known)) == ["Moved: altered"])
     }
+
+    @Test func `a line that stands for others says how many`() throws {
+        let fields = ["MESSAGE_ID": "\(MessageID.accessDenied)", "MARTLET_COUNT": "7"]
+        let trail = AuditTrail([try entry(1, "and 7 more", fields)])
+        #expect(trail.lines.first?.count == 7)
+        #expect(JournalExport.fields.contains("MARTLET_COUNT"))
+    }
 }

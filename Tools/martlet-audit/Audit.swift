@@ -182,6 +182,8 @@ private struct LineJSON: Encodable {
     var journalText: String?
     /// Left out if the line is of the cluster that was asked.
     var otherCluster: String?
+    /// Only in a line that stands for so many which a limit has left out.
+    var count: Int64?
 
     init(_ line: AuditTrail.Line) {
         time = line.time / 1_000
@@ -196,5 +198,6 @@ private struct LineJSON: Encodable {
         flaw = line.flaw?.rawValue
         journalText = line.journalText
         otherCluster = line.otherCluster
+        count = line.count
     }
 }
