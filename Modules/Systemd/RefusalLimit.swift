@@ -10,6 +10,9 @@ import Logging
 ///
 /// A refusal cannot be hidden behind others: above these limits, the first one of each operation on
 /// each thing that exists is still written. Names that somebody makes up count as one thing.
+///
+/// A change cannot be hidden behind others of another operation, because each has its own room
+/// above the limits. Lines that name a partition have more: one command makes one for each.
 struct RefusalLimit {
     /// Who is counted; nil stands for anybody.
     private struct Key: Hashable {
@@ -39,13 +42,15 @@ struct RefusalLimit {
     private enum Room {
         /// The first line of an attempt.
         case first
+        /// A further line of an attempt, about a partition of which little was told yet.
+        case partition
         /// A report that counts only one attempt.
         case report
 
         /// How many there may be in a window, for one principal and for all together.
         var most: (one: Int, all: Int) {
             switch self {
-            case .first: (RefusalLimit.firstLinesMax, RefusalLimit.allFirstLinesMax)
+            case .first, .partition: (RefusalLimit.firstLinesMax, RefusalLimit.allFirstLinesMax)
             case .report: (RefusalLimit.reportsMax, 4 * RefusalLimit.reportsMax)
             }
         }
@@ -54,7 +59,14 @@ struct RefusalLimit {
     /// Who uses a room; nil stands for all together.
     private struct Account: Hashable {
         var room: Room
+        var operation: String?
         var who: String?
+    }
+
+    /// An attempt in one partition of its topic.
+    private struct Place: Hashable {
+        var attempt: Attempt
+        var partition: String
     }
 
     /// Lines that were left out, and are reported together.
@@ -87,6 +99,8 @@ struct RefusalLimit {
     private var counts: [Key: Int] = [:]
     /// The attempts of which a line was written.
     private var told: Set<Attempt> = []
+    /// How many further lines were written about partitions; `linesMax` at most about each.
+    private var places: [Place: Int] = [:]
     /// How much was allowed above the limits.
     private var used: [Account: Int] = [:]
     /// What was left out: by attempt, or else by the limit that was reached and the operation.
@@ -124,7 +138,9 @@ struct RefusalLimit {
         ]
         let attempt = Self.attempt(entry, by: keys[0].0)
         for (key, most) in keys where counts[key, default: 0] >= most {
-            if let attempt, admitsFirst(attempt) { return true }
+            if let attempt, admitsFirst(attempt) || admitsPartition(of: entry, attempt) {
+                return true
+            }
             var subject = Attempt(who: key, operation: entry.value(of: "MARTLET_OPERATION"))
             if let attempt, left[attempt] != nil || take(.report, for: attempt) {
                 subject = attempt
@@ -158,11 +174,25 @@ struct RefusalLimit {
         return true
     }
 
+    /// Whether a line above the limits is written, because few have told of its partition.
+    private mutating func admitsPartition(of entry: LogEntry, _ attempt: Attempt) -> Bool {
+        guard let partition = entry.value(of: "MARTLET_PARTITION") else { return false }
+        let place = Place(attempt: attempt, partition: partition)
+        guard places[place, default: 0] < linesMax, take(.partition, for: attempt) else {
+            return false
+        }
+        places[place, default: 0] += 1
+        return true
+    }
+
     /// Counts one more use of a room; false if it is full.
     private mutating func take(_ room: Room, for attempt: Attempt) -> Bool {
         let who = (attempt.resource == nil ? attempt.who.address : attempt.who.principal) ?? ""
-        let one = Account(room: room, who: who)
-        let all = Account(room: room)
+        // What was refused has done no harm, and anybody can be refused every operation.
+        let isDenial = attempt.who.event == MessageID.accessDenied.description
+        let operation = isDenial ? nil : attempt.operation
+        let one = Account(room: room, operation: operation, who: who)
+        let all = Account(room: room, operation: operation)
         guard used[one, default: 0] < room.most.one, used[all, default: 0] < room.most.all else {
             return false
         }
@@ -187,6 +217,7 @@ struct RefusalLimit {
     private mutating func begin() {
         counts = [:]
         told = []
+        places = [:]
         used = [:]
         left = [:]
         windowEnd = nil

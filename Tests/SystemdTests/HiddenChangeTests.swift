@@ -42,4 +42,25 @@ import Testing
         #expect(summaries == ["Cancel - 440"])
         #expect(mixed.first?.value(of: "MARTLET_PRINCIPAL") == "User:eve")
     }
+
+    @Test func `a cancel in forty partitions does not hide the next one`() {
+        var limit = RefusalLimit()
+        func isTold(_ partition: Int) -> Bool {
+            limit.admits(line("Cancel", "a", partition: partition), at: now)
+        }
+        #expect((0..<40).count { isTold($0) } == 40)
+        #expect((0..<40).count { isTold($0) } == 40)
+        #expect((0..<100).count { _ in isTold(39) } == limit.linesMax - 2)
+    }
+
+    @Test func `a flood is cut, and hides no other topic and no other operation`() {
+        var limit = RefusalLimit()
+        func isTold(_ operation: String, _ topic: String, _ partition: Int = 0) -> Bool {
+            limit.admits(line(operation, topic, partition: partition), at: now)
+        }
+        let most = RefusalLimit.firstLinesMax
+        #expect((0..<2_000).count { isTold("Commit", "a", $0) } == limit.linesMax + most)
+        #expect((0..<2_000).count { isTold("Commit", "t\($0)") } == most)
+        #expect(isTold("Cancel", "a"))
+    }
 }

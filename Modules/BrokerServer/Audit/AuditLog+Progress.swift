@@ -84,6 +84,7 @@ extension AuditLog {
     func heldMessagesDecided(
         _ verb: String,
         _ details: [String],
+        operation: String,
         found count: Int,
         in place: (topic: String, partition: Int32),
         by requester: Requester
@@ -94,7 +95,8 @@ extension AuditLog {
             for: \(Self.list(details))
             """
         let topic = AccessResource.topic(place.topic)
-        tell(.heldMessagesDecided, what, "DecideDelayedMessages", topic, by: requester)
+        let number = place.partition
+        tell(.heldMessagesDecided, what, operation, topic, by: requester, partition: number)
     }
 
     private static func list(_ details: [String]) -> String {
@@ -108,6 +110,7 @@ extension AuditLog {
         _ operation: String,
         _ resource: AccessResource,
         by requester: Requester,
+        partition: Int32? = nil,
         exists: Bool = true
     ) {
         let address = requester.address ?? "?"
@@ -119,6 +122,7 @@ extension AuditLog {
             "MARTLET_RESOURCE": "\(name)",
         ]
         if resource.kind == .topic { fields["MARTLET_TOPIC"] = "\(resource.name)" }
+        if let partition { fields["MARTLET_PARTITION"] = "\(partition)" }
         if exists { fields[AuditEvent.existsField] = "1" }
         logger.notice("\(requester.principal) at \(address) has \(what)", metadata: fields)
     }

@@ -31,6 +31,15 @@ enum DelayHandlers {
             case .rollback: "rolled back"
             }
         }
+
+        /// The audit limits each operation by itself, so that commits hide no cancel.
+        var operation: String {
+            switch self {
+            case .cancel: "CancelDelayedMessages"
+            case .commit: "CommitHalfMessages"
+            case .rollback: "RollBackHalfMessages"
+            }
+        }
     }
 
     /// What a list shows of a stored record.
@@ -86,6 +95,7 @@ enum DelayHandlers {
                 audit.heldMessagesDecided(
                     action.verb,
                     ids + names,
+                    operation: action.operation,
                     found: Int(response.messageCount),
                     in: (body.topicName, body.partitionIndex),
                     by: requester

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import LogCapture
 import Systemd
 import Testing
 
@@ -22,6 +23,9 @@ extension DelayServingTests {
             #"rolled back held messages of partition t-0, 1 found for: "b""#,
         ]
         #expect(broker.audited(.heldMessagesDecided) == expected)
+        let lines = broker.log.lines.filter { $0.text.contains("held messages of partition") }
+        #expect(Set(lines.map { $0.metadata["MARTLET_OPERATION"] }).count == 3)
+        #expect(lines.allSatisfy { $0.metadata["MARTLET_PARTITION"] == "0" })
         await client.close()
         try await broker.stop()
     }
