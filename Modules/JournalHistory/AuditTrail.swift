@@ -86,6 +86,10 @@ public struct AuditTrail: Sendable {
         public var otherCluster: String?
         /// How many lines a limit has left out, if this one stands for them.
         public var count: Int64?
+        /// How many later purges were folded into this one, see ``AuditTrail/foldingPurges(_:)``.
+        public var laterPurges: Int64 = 0
+        /// The time of the last line about them; nil if there are none.
+        public var lastPurge: Int64?
     }
 
     /// What the controllers know.
@@ -163,6 +167,27 @@ public struct AuditTrail: Sendable {
             }
         }
         self.lines = lines.sorted { ($0.time, $0.text) < ($1.time, $1.text) }
+    }
+}
+
+extension AuditTrail {
+    /// Keeps one line for all purges of a repartition topic by one user at one address.
+    public static func foldingPurges(_ lines: [Line]) -> [Line] {
+        var folded: [Line] = []
+        var places: [[String?]: Int] = [:]
+        for line in lines {
+            if line.operation == AuditEvent.purgeOperation, line.version == nil {
+                let key = [line.principal, line.address, line.resource, line.otherCluster]
+                if let place = places[key] {
+                    folded[place].laterPurges &+= line.count ?? 1
+                    folded[place].lastPurge = line.time
+                    continue
+                }
+                places[key] = folded.count
+            }
+            folded.append(line)
+        }
+        return folded
     }
 }
 

@@ -4,15 +4,15 @@ public enum AuditEvent: Sendable {
     case change
     /// A client was refused, which it can bring about as often as it likes; see ``RefusalLimit``.
     case refusal
-    /// Offsets were changed, or a transaction or held messages were ended; limited in the same way.
+    /// Offsets, transactions, held messages or records were changed; limited in the same way.
     case progress
-    /// Records were deleted, which cannot be undone; limited only like lines outside of the audit.
-    case deletion
 
     /// The field that every line about a change of the metadata has: the version that it made.
     public static let changeField = "MARTLET_CHANGE"
     /// The field of a refusal whose topic or user exists, so that the name is not made up.
     public static let existsField = "MARTLET_EXISTS"
+    /// The operation of a line about deleted records of a repartition topic of Kafka Streams.
+    public static let purgeOperation = "RepartitionPurge"
 
     /// The kind of a line, by its fields; nil if it does not belong to the audit.
     public init?(field: (String) -> String?) {
@@ -22,10 +22,9 @@ public enum AuditEvent: Sendable {
         } else if id == MessageID.offsetsChanged.description
             || id == MessageID.transactionEndedByClient.description
             || id == MessageID.heldMessagesDecided.description
+            || id == MessageID.recordsDeleted.description
         {
             self = .progress
-        } else if id == MessageID.recordsDeleted.description {
-            self = .deletion
         } else if id == MessageID.certificateTaken.description
             || id == MessageID.partitionRecovered.description || field(Self.changeField) != nil
         {

@@ -57,7 +57,7 @@ public final class LogPipeline: Sendable {
             case .change: true
             case .refusal: refusals.admits(entry, at: .now)
             case .progress: progress.admits(entry, at: .now)
-            case .deletion, nil: limit.admits(entry, at: .now)
+            case nil: limit.admits(entry, at: .now)
             }
         }
     }

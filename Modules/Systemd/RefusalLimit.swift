@@ -2,7 +2,7 @@ import Logging
 
 /// Limits how many lines of the audit say that clients were refused.
 ///
-/// Lines about offsets and transactions (``AuditEvent/progress``) have another such limit.
+/// Lines about what clients have changed (``AuditEvent/progress``) have another such limit.
 ///
 /// Whoever guesses passwords or asks again and again must not fill the journal. Of each event, so
 /// many lines are written in a window for one principal at one address, for one address and for all

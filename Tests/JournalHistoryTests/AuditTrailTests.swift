@@ -146,4 +146,27 @@ import Testing
         #expect(trail.lines.first?.count == 7)
         #expect(JournalExport.fields.contains("MARTLET_COUNT"))
     }
+
+    @Test func `the purges of one user in one topic are folded, and nothing else`() throws {
+        func fields(_ topic: String, _ operation: String, count: Int = 1) -> [String: String] {
+            [
+                "MESSAGE_ID": "\(MessageID.recordsDeleted)", "MARTLET_OPERATION": operation,
+                "MARTLET_RESOURCE": topic, "MARTLET_COUNT": "\(count)",
+            ]
+        }
+        let purge = AuditEvent.purgeOperation
+        let entries = [
+            try entry(1, "first", fields("a", purge)),
+            try entry(2, "other topic", fields("b", purge)),
+            try entry(3, "other user", by: "User:eve", fields("a", purge)),
+            try entry(4, "trim", fields("c", "DeleteRecords")),
+            try entry(5, "trim again", fields("c", "DeleteRecords")),
+            try entry(6, "again", fields("a", purge)),
+            try entry(7, "and 30 more", fields("a", purge, count: 30)),
+        ]
+        let lines = AuditTrail.foldingPurges(AuditTrail(entries).lines)
+        #expect(lines.map(\.text) == ["first", "other topic", "other user", "trim", "trim again"])
+        #expect(lines.first?.laterPurges == 31)
+        #expect(lines.first?.lastPurge == 7_000_000)
+    }
 }

@@ -101,6 +101,7 @@ private final class StuckSink: LogSink {
 
     @Test(arguments: [
         MessageID.offsetsChanged, MessageID.transactionEndedByClient, MessageID.heldMessagesDecided,
+        MessageID.recordsDeleted,
     ])
     func `lines about offsets and transactions belong to the audit, and are limited`(
         event: MessageID
@@ -115,19 +116,6 @@ private final class StuckSink: LogSink {
         for _ in 0..<5 { pipeline.append(entry) }
         pipeline.close()
         #expect(sink.entries.map { $0.value(of: "MARTLET_COUNT") } == [nil, nil, "3"])
-    }
-
-    @Test func `deleted records belong to the audit, and the limit of refusals hides none`() {
-        let entry = refusal("User:eve", at: "10.0.0.9", .recordsDeleted)
-        let kind = AuditEvent { entry.value(of: $0) }
-        #expect(kind == .deletion)
-        let sink = StuckSink()
-        sink.release()
-        let limit = RefusalLimit(linesMax: 2, window: .seconds(3600))
-        let pipeline = LogPipeline(sink: sink, level: .info, entriesMax: 100, refusals: limit)
-        for _ in 0..<5 { pipeline.append(entry) }
-        pipeline.close()
-        #expect(sink.entries.count == 5)
     }
 
     @Test func `the recovery of a partition belongs to the audit`() {

@@ -119,9 +119,13 @@ struct Audit: ToolCommand {
     }
 
     private func tell(_ lines: [AuditTrail.Line], isCompared: Bool) {
-        for line in lines {
+        for line in AuditTrail.foldingPurges(lines) {
             let time = JournalClock.full(line.time)
             print(printable("\(time)  \(line.host ?? "-")  \(line.textWithUser)"))
+            if let last = line.lastPurge {
+                let purges = Words.count(Int(clamping: line.laterPurges), "more purge")
+                print("    and \(purges) like this, up to \(JournalClock.full(last))")
+            }
             if let other = line.otherCluster {
                 print("    of another cluster, \(printable(other)): not compared")
             }

@@ -73,7 +73,13 @@ extension AuditLog {
         let name = "\(partition.topic)-\(partition.id)"
         let start = partition.logStartOffset
         let what = "deleted the records of partition \(name) before offset \(start)"
-        tell(.recordsDeleted, what, "DeleteRecords", .topic(partition.topic), by: requester)
+        let topic = AccessResource.topic(partition.topic)
+        // Kafka Streams purges these all the time: that gets no lines for each partition, and
+        // takes none from real trims.
+        let isPurge = topic.name.hasSuffix("-repartition")
+        let operation = isPurge ? AuditEvent.purgeOperation : "DeleteRecords"
+        let number: Int32? = isPurge ? nil : partition.id
+        tell(.recordsDeleted, what, operation, topic, by: requester, partition: number)
     }
 
     /// A client has ended the wait of held messages, if any were found.

@@ -97,6 +97,33 @@ extension TestBroker {
         try await broker.stop()
     }
 
+    @Test(arguments: ["t", "app-x-repartition"])
+    func `purges of Kafka Streams are another operation than trims`(topic: String) async throws {
+        let broker = try await TestBroker.start(shards: 1)
+        try await broker.reference.run { broker in
+            let controller = broker.controllers as? TestController
+            controller?.commit(.setFeatureLevel(FeatureLevel.newest))
+        }
+        try await broker.createTopic(topic)
+        let client = try await broker.client()
+        let batch = testBatch(["a", "b"])
+        #expect(try await ServingTests.produce(client, topic, batch).errorCode == 0)
+        try await eventually {
+            try await RetentionTests.delete(client, topic, before: 1).error == 0
+        }
+        try await eventually { !broker.audited(.recordsDeleted).isEmpty }
+        let line = try #require(broker.log.lines.last { $0.text.hasSuffix("before offset 1") })
+        if topic == "t" {
+            #expect(line.metadata["MARTLET_OPERATION"] == "DeleteRecords")
+            #expect(line.metadata["MARTLET_PARTITION"] == "0")
+        } else {
+            #expect(line.metadata["MARTLET_OPERATION"] == "RepartitionPurge")
+            #expect(line.metadata["MARTLET_PARTITION"] == nil)
+        }
+        await client.close()
+        try await broker.stop()
+    }
+
     @Test func `a connection that stays is told of again after another one has committed`() {
         var commits = OutsideCommits()
         var stored: CommittedOffset?
