@@ -39,4 +39,17 @@ import Testing
         #expect(options.contains("-oConnectTimeout=10"))
         #expect(options.contains("-oServerAliveInterval=10"))
     }
+
+    @Test func `daemons outside of the units are read only on request, and that is said`() throws {
+        let byUnit = try #require(JournalSource.ssh("b2", since: "-1d").last)
+        #expect(byUnit.contains("--unit=brokerd") && !byUnit.contains("--identifier"))
+        let byName = try #require(JournalSource.ssh("b2", since: "-1d", anyUnit: true).last)
+        #expect(byName.contains("--identifier=brokerd") && !byName.contains("--unit"))
+        let source = JournalSource.local(since: "-1d")
+        let plain = try JournalOptions.parse([])
+        #expect(plain.absence(in: source).contains("--any-unit"))
+        #expect(!plain.absence(in: .file("x")).contains("--any-unit"))
+        let wide = try JournalOptions.parse(["--any-unit"])
+        #expect(!wide.absence(in: source).contains("--any-unit"))
+    }
 }

@@ -34,6 +34,10 @@ public struct JournalOptions: ParsableArguments {
     )
     public var since = "-1d"
 
+    /// Whether daemons are known by their names in the journal, not by their units.
+    @Flag(help: "For daemons outside of Martlet's units; any local user can forge such lines.")
+    public var anyUnit = false
+
     /// This machine's journal, for a day.
     public init() {}
 
@@ -59,10 +63,8 @@ public struct JournalOptions: ParsableArguments {
         for source in sources {
             let count = entries.count
             do {
-                try source.read { entries.append($0) }
-                if entries.count == count {
-                    Terminal.say("\(verb): no entries of Martlet in \(source)")
-                }
+                try source.read(anyUnit: anyUnit) { entries.append($0) }
+                if entries.count == count { Terminal.say("\(verb): \(absence(in: source))") }
             } catch let unread as ToolFailure {
                 guard sources.count > 1 else { throw unread }
                 // A machine that is down is often what is asked about: the others tell of it.
@@ -81,6 +83,17 @@ public struct JournalOptions: ParsableArguments {
             let text = warning(ofClusterOn: addresses.map(\.host))
         else { return }
         Terminal.say("\(verb): \(text)")
+    }
+
+    /// What is said of a journal in which nothing was found.
+    func absence(in source: JournalSource) -> String {
+        if case .file = source { return "no entries of Martlet in \(source)" }
+        guard anyUnit else {
+            return "no entries of the units brokerd and controllerd in \(source) since \(since); "
+                + "--any-unit finds daemons that were started otherwise"
+        }
+        return "no entries of Martlet in \(source) since \(since); "
+            + "a daemon writes there only if its stderr is the journal"
     }
 
     func warning(ofClusterOn machines: [String]) -> String? {

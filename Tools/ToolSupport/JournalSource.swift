@@ -23,12 +23,15 @@ public enum JournalSource: CustomStringConvertible {
     }
 
     /// Gives every entry to `take`.
-    public func read(_ take: (JournalEntry) -> Void) throws {
+    ///
+    /// - Parameter anyUnit: whether daemons are known by the name that they give, not by units.
+    public func read(anyUnit: Bool = false, _ take: (JournalEntry) -> Void) throws {
         switch self {
-        case .local(let since): try run(Self.journalctl(since) + ["--merge"], take)
+        case .local(let since): try run(Self.journalctl(since, anyUnit) + ["--merge"], take)
         case .directory(let path, let since):
-            try run(Self.journalctl(since) + ["--directory=\(path)"], take)
-        case .host(let host, let since): try run(Self.ssh(host, since: since), take)
+            try run(Self.journalctl(since, anyUnit) + ["--directory=\(path)"], take)
+        case .host(let host, let since):
+            try run(Self.ssh(host, since: since, anyUnit: anyUnit), take)
         case .file(let path):
             let descriptor = path == "-" ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC)
             guard descriptor >= 0 else {
@@ -67,17 +70,19 @@ public enum JournalSource: CustomStringConvertible {
     }
 
     /// By itself, ssh waits two minutes for a machine that is off, and for ever for one that hangs.
-    static func ssh(_ host: String, since: String) -> [String] {
+    static func ssh(_ host: String, since: String, anyUnit: Bool = false) -> [String] {
         // The other side's shell reads the command once more.
-        ["ssh", "-oConnectTimeout=10", "-oServerAliveInterval=10", host, quoted(journalctl(since))]
+        let command = quoted(journalctl(since, anyUnit))
+        return ["ssh", "-oConnectTimeout=10", "-oServerAliveInterval=10", host, command]
     }
 
-    private static func journalctl(_ since: String) -> [String] {
-        [
-            "journalctl", "--no-pager", "--quiet", "--output=export", "--since=\(since)",
-            // journalctl fails if it has only patterns and none of them fits a unit.
-            "--unit=brokerd.service", "--unit=brokerd*", "--unit=controllerd*",
-        ]
+    private static func journalctl(_ since: String, _ anyUnit: Bool) -> [String] {
+        // journalctl fails if it has only patterns and none of them fits a unit.
+        let units = ["--unit=brokerd.service", "--unit=brokerd*", "--unit=controllerd*"]
+        // Any process can give itself such a name, while journald vouches for the unit.
+        let names = ["--identifier=brokerd", "--identifier=controllerd"]
+        let start = ["journalctl", "--no-pager", "--quiet", "--output=export", "--since=\(since)"]
+        return start + (anyUnit ? names : units)
     }
 
     private static func readAll(_ descriptor: Int32, _ take: (JournalEntry) -> Void) {
