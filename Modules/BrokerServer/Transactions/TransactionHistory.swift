@@ -34,6 +34,9 @@ struct TransactionHistory: Equatable, Sendable {
     /// Damaged records are replaced by those of another replica, which may have cleaned less.
     /// Only the length of a saved list tells that some were forgotten (`forgottenEnd`).
     /// So a smaller number needs a feature level: older releases would take such records back.
+    ///
+    /// A replica whose cleaning is behind by this many has to clean (`isCrowded`). If the others
+    /// forgot sooner, they would refuse its records, and their damage could stay for ever.
     static let abortedKept = 100_000
 
     /// In the order of their first records.
