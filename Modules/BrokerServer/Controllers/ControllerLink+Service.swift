@@ -81,6 +81,9 @@ extension ControllerLink {
             }
             throw error
         }
+        // To store the cluster takes several syncs. Meanwhile the leader pushes its metadata, and
+        // clients are served from them.
+        if state.clusterID == nil, isAlone { note(ClusterHealth.Controllers.led) }
         guard await belongs(to: answer.clusterID) else {
             note(ClusterHealth.Controllers.refusing("this broker belongs to another cluster"))
             // Nothing can be done here; a person has to. Ask again slowly.
