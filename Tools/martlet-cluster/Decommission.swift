@@ -1,4 +1,5 @@
 import ArgumentParser
+import ClusterView
 import KafkaClient
 import ToolSupport
 
@@ -157,6 +158,7 @@ struct Decommission: ToolCommand {
         var said = ""
         var (sameLooks, idleLooks) = (0, 0)
         var saidStalled: String?
+        var stalls = StallWatch()
         while plan.isKnown, plan.copyCount > 0 {
             let now = state(plan)
             if now != said { print(now) }
@@ -172,6 +174,10 @@ struct Decommission: ToolCommand {
                 if let stalled, stalled != saidStalled { Terminal.say(stalled) }
                 saidStalled = stalled
             }
+            if saidStalled == nil {
+                let isQueued: Bool = plan.moveCount > 0
+                await stalls.sayWhy(client) { await awaitedMoves(client, isQueued: isQueued) }
+            }
             // What is blocked may wait for a move that is under way.
             if plan.blockedCount > 0, idleLooks >= Self.idleLooksMax { throw failure(plan) }
             try await Task.sleep(for: .milliseconds(500))
@@ -186,6 +192,16 @@ struct Decommission: ToolCommand {
             // One of an older release, or the only one.
             print("it runs on: stop brokerd there, and the cluster removes it")
         }
+    }
+
+    /// The moves of this broker's partitions; without any, those behind which they are queued.
+    private func awaitedMoves(
+        _ client: ClusterClient,
+        isQueued: Bool
+    ) async -> [ReassignmentDescription] {
+        let all: [ReassignmentDescription] = (try? await client.reassignments()) ?? []
+        let own: [ReassignmentDescription] = all.filter { $0.replicas.contains(id) }
+        return own.isEmpty && isQueued ? all : own
     }
 
     /// How far it is; the controllers also make a plan for a broker that stays.

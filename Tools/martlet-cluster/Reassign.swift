@@ -1,4 +1,5 @@
 import ArgumentParser
+import ClusterView
 import KafkaClient
 import Model
 import ToolSupport
@@ -17,7 +18,8 @@ struct Reassign: ToolCommand {
             tool that is interrupted stops nothing: --cancel does. A partition without a leader \
             is named and not waited for: what was ordered, a cancellation too, is done once it \
             has one. Fewer copies than before are made only after a question, or with --yes. \
-            A copy that stays alone is first read to its end, so that the others can repair it.
+            A copy that stays alone is first read to its end, so that the others can repair it. \
+            If a move stands still, the command says why, or where to look, and goes on waiting.
             """
     )
 
@@ -252,6 +254,7 @@ struct Reassign: ToolCommand {
         var ids: [String: UniqueID] = [:]
         var unled: Set<PartitionName> = []
         var look = 0
+        var stalls = StallWatch()
         while !moves.isEmpty {
             look += 1
             // Who leads is known to the leaders alone: to ask all of them takes longer.
@@ -297,6 +300,8 @@ struct Reassign: ToolCommand {
                 }
             }
             moves = left
+            let awaited: [ReassignmentDescription] = left.compactMap { ongoing[$0.partition] }
+            await stalls.sayWhy(client) { awaited }
             if !moves.isEmpty { try await Task.sleep(for: .milliseconds(200)) }
         }
         return failures

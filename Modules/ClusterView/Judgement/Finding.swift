@@ -94,7 +94,7 @@ public struct Finding: Encodable, Equatable, Sendable {
     }
 
     /// What daemons say in their own words.
-    private static func troubles(_ report: ClusterReport) -> [Finding] {
+    static func troubles(_ report: ClusterReport) -> [Finding] {
         let ofMachines = ((try? report.controllers.get())?.troubles ?? []).map { trouble in
             let sentence = trouble.what.prefix(1).uppercased() + String(trouble.what.dropFirst())
             return Finding(what: "\(sentence).", advice: trouble.advice)
@@ -166,7 +166,8 @@ public struct Finding: Encodable, Equatable, Sendable {
         }
     }
 
-    private static func controllers(_ report: ClusterReport) -> [Finding] {
+    /// That no controller leads, or else which ones are away.
+    static func controllers(_ report: ClusterReport) -> [Finding] {
         let quorum: QuorumDescription
         switch report.controllers {
         case .failure(let error):
@@ -275,7 +276,8 @@ public struct Finding: Encodable, Equatable, Sendable {
         }
     }
 
-    private static func disks(_ report: ClusterReport) -> [Finding] {
+    /// Data directories that are missing or lack room, and damaged copies.
+    static func disks(_ report: ClusterReport) -> [Finding] {
         report.cluster.brokers.flatMap { broker in
             var findings: [Finding] = []
             guard let condition = broker.condition else { return findings }
