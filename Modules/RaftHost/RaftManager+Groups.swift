@@ -327,7 +327,7 @@ extension RaftManager {
     func successor(of replica: Replica, among candidates: [NodeID]) -> NodeID? {
         guard replica.leadership.isLeader else { return nil }
         var best: (node: NodeID, hasRoom: Bool, match: LogIndex)?
-        for node in candidates where node != replica.nodeID {
+        for node in sparingAbsent(candidates, of: replica) where node != replica.nodeID {
             guard let progress = replica.progress(of: node), progress.isActive else { continue }
             let hasRoom = hasRoom(on: node, for: replica)
             if let best, (best.hasRoom ? 1 : 0, best.match) > (hasRoom ? 1 : 0, progress.match) {

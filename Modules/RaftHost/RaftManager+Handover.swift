@@ -116,7 +116,7 @@ extension RaftManager {
         }
         // Each shard counts only its own groups. Among equals they begin with different daemons, or
         // all of them would choose the same one.
-        let sorted = followers.sorted()
+        let sorted = preferringPresent(followers).sorted()
         let turn = shard.number % max(sorted.count, 1)
         let chosen = (sorted[turn...] + sorted[..<turn]).min { one, other in
             counts[one.owner, default: 0] < counts[other.owner, default: 0]
@@ -124,6 +124,23 @@ extension RaftManager {
         let successor = chosen ?? mostAdvanced
         counts[successor.owner, default: 0] += 1
         return successor
+    }
+
+    /// Of replicas that could lead, those whose daemons are not absent; all if there is none.
+    ///
+    /// An absent daemon may answer in its groups, and still not know what they are for.
+    private func preferringPresent(_ able: [NodeID]) -> [NodeID] {
+        guard !absentPeers.isEmpty else { return able }
+        let present = able.filter { !absentPeers.contains($0.owner) }
+        return present.isEmpty ? able : present
+    }
+
+    /// Some replicas without those of absent daemons, if one of the rest could lead at once.
+    func sparingAbsent(_ nodes: [NodeID], of replica: Replica) -> [NodeID] {
+        guard !absentPeers.isEmpty else { return nodes }
+        let present = nodes.filter { $0 != replica.nodeID && !absentPeers.contains($0.owner) }
+        let isOneAble = present.contains { couldLead($0, replica, from: replica.commit) }
+        return isOneAble ? present : nodes
     }
 
     /// Hands over what is led here in spite of ``transferLeaderships(knowing:)``: the transfer has
@@ -237,7 +254,8 @@ extension RaftManager {
 
     /// One of some replicas; groups choose different ones, so that leaders spread.
     func spreadSuccessor(of replica: Replica, among able: [NodeID]) -> NodeID? {
-        able.isEmpty ? nil : able[spreadPlace(of: replica, among: able.count)]
+        let best = preferringPresent(able)
+        return best.isEmpty ? nil : best[spreadPlace(of: replica, among: best.count)]
     }
 
     /// Which of so many replicas comes first in a group; every daemon finds the same one.

@@ -105,6 +105,8 @@ public final class RaftManager {
     var fullPeers: Set<Int32> = []
     /// The daemons whose streams have ended, and that have opened no new one.
     public internal(set) var lostPeers: Set<Int32> = []
+    /// The daemons that the cluster counts as away; they are the last choice as successors.
+    public var absentPeers: Set<Int32> = []
     /// The number of the next round of heartbeats.
     var nextRound: UInt64
 

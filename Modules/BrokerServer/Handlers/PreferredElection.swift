@@ -89,6 +89,10 @@ enum PreferredElection {
         guard info.replica(successor).map({ broker.metadata.isAt($0) }) == true else {
             return refused("broker \(successor.broker) is away")
         }
+        // It also counts as online because it leads something, but may not know this partition.
+        if broker.shard.hearsControllers, !broker.metadata.isHeardByControllers(successor.broker) {
+            return refused("the controllers do not hear broker \(successor.broker)")
+        }
         broker.tell(info.group) { broker in
             broker.shard.manager.askForTransfer(
                 of: info.group,

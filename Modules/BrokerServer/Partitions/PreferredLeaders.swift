@@ -91,13 +91,25 @@ struct PreferredLeaders {
 }
 
 extension Shard {
+    /// Finds the brokers that the controllers do not hear; none while this one does not hear them.
+    ///
+    /// Their replicas may keep up all the same. But such a broker learns of no new topics, and so
+    /// would lead partitions that it does not serve.
+    func noteAbsentBrokers() {
+        var absent: Set<Int32> = []
+        for broker in shared.metadata.brokers where hearsControllers && !broker.isOnline {
+            absent.insert(broker.id.rawValue)
+        }
+        manager.absentPeers = absent
+    }
+
     /// Lets partitions go to their preferred leaders whose turn it is; done once a second.
     func returnLeaders(_ tick: UInt64) {
         guard options.autoLeaderRebalance else { return }
         var candidates: [PreferredLeaders.Candidate] = []
         for partition in table.all where partition.isConfirmedLeader {
             guard let replica = partition.replica, let preferred = partition.preferredLeader,
-                preferred != replica.nodeID
+                preferred != replica.nodeID, !manager.absentPeers.contains(preferred.owner)
             else { continue }
             candidates.append(
                 PreferredLeaders.Candidate(

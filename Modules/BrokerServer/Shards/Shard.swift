@@ -165,6 +165,7 @@ final class Shard {
     /// - Parameter isLed: whether the controllers have a leader.
     func tick(_ ticks: UInt64, isLed: Bool) {
         hearsControllers = isLed
+        noteAbsentBrokers()
         produces.expire(at: .now())
         coordinator.tick()
         transactions?.tick()
