@@ -88,7 +88,9 @@ public struct Refusal: Error, Equatable, Sendable, CustomStringConvertible {
     public var isDecommissioned: Bool { error == Self.decommissionedText }
 
     /// Whether the broker has to end, because only an operator can help.
-    public var endsDaemon: Bool { isBrokerIDTaken || isOlderCopy || isDecommissioned }
+    public var endsDaemon: Bool {
+        isBrokerIDTaken || isOlderCopy || isDecommissioned || error == Self.releaseTooOldText
+    }
 
     /// Whether the cluster refuses the broker in its present state.
     public var rejectsBroker: Bool {

@@ -183,6 +183,7 @@ import Testing
             Issue.record("an old broker was registered")
         } catch {
             #expect(error.error == "release too old")
+            #expect(error.endsDaemon, "the level never goes back")
             #expect(error.message.hasSuffix("Martlet 0.2.0 or later is needed"))
         }
     }
