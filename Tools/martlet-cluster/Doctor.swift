@@ -55,11 +55,16 @@ struct Doctor: ToolCommand {
             let configs = await client.brokerConfigs(at: report.cluster.brokers)
             var warnings: [Finding] = ofGroups + ending + Finding.differingSettings(configs)
             warnings += Finding.differingSettings(of: try? report.controllers.get())
-            let all = Finding.all(report) + Finding.unknownLeaders(unknown) + warnings
-            report.unknownLeaders = unknown
             let away = report.brokersAway
             let addresses = report.addresses.filter { away.contains($0.key) }
             let signs = await client.signsOfLife(of: addresses)
+            // Only brokers that have just answered are asked: the others would cost time.
+            var running = addresses.filter { signs[$0.key] == SignOfLife.cutOff }
+            for broker in report.cluster.brokers { running[broker.id] = broker.address }
+            let features = await client.features(of: running)
+            report.noteReleases(features)
+            let all = Finding.all(report) + Finding.unknownLeaders(unknown) + warnings
+            report.unknownLeaders = unknown
             let untried = Set(given).union(report.addresses.values).subtracting(addresses.values)
             report.otherClusters = await client.otherClusters(trying: Array(untried))
             let isLed = (try? report.controllers.get()) != nil

@@ -40,6 +40,8 @@ public struct ClusterReport: Sendable {
     public var unknownLeaders: [Int32: [PartitionName]] = [:]
     /// The ids of other clusters that answer at brokers' addresses; only the doctor asks.
     public var otherClusters: [Address: String] = [:]
+    /// The brokers whose release is too old, with the level that they lack; only the doctor asks.
+    public var outdatedBrokers: [Int32: Int] = [:]
 
     /// The dead letter topic of each topic that names one.
     var deadLetterTopics: [String: String] = [:]
@@ -200,6 +202,10 @@ public struct ClusterReport: Sendable {
             let count = Words.count(unknownLeaders.count, "broker")
             health.troubles.append("the clients of \(count) do not find all leaders")
         }
+        if !outdatedBrokers.isEmpty {
+            let count = Words.count(outdatedBrokers.count, "broker")
+            health.troubles.append("the release of \(count) is too old")
+        }
         if !otherClusters.isEmpty { health.troubles.append("more than one cluster answers") }
         return health
     }
@@ -238,9 +244,9 @@ public struct ClusterReport: Sendable {
         let told =
             sharedAddress(of: broker) + loopbackAddress(of: broker)
             + condition.troubles.map { (what: $0.what, advice: $0.advice) }
-        guard condition.lacksControllers, case .success(let quorum) = controllers else {
-            return told
-        }
+        guard condition.lacksControllers, outdatedBrokers[broker.id] == nil,
+            case .success(let quorum) = controllers
+        else { return told }
         // A leader that cannot store a broker's registration does not answer it.
         let first =
             quorum.troubles.isEmpty

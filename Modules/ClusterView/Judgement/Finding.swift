@@ -24,7 +24,7 @@ public struct Finding: Encodable, Equatable, Sendable {
         let worst: [Finding] =
             controllers(report) + brokersAway(report) + leaderless(report) + withoutRoom(report)
             + uncheckedRights(report) + waitingMoves(report) + waitingControllers(report)
-        let urgent: [Finding] = worst + waitingDecommissions(report)
+        let urgent: [Finding] = outdated(report) + worst + waitingDecommissions(report)
         return urgent + disks(report) + troubles(report) + behind(report) + transactions(report)
             + deadLetters(report) + topics(report) + deadLetterTopics(report) + thin(report)
             + crowdedRacks(report)
@@ -202,7 +202,7 @@ public struct Finding: Encodable, Equatable, Sendable {
     }
 
     private static func brokersAway(_ report: ClusterReport) -> [Finding] {
-        report.brokersAway.map { broker in
+        report.brokersAway.filter { report.outdatedBrokers[$0] == nil }.map { broker in
             let copies = report.cluster.topics.flatMap(\.partitions)
                 .count { $0.replicas.contains(broker) }
             let address = report.addresses[broker].map { " (\($0))" } ?? ""
@@ -237,6 +237,14 @@ public struct Finding: Encodable, Equatable, Sendable {
 
     private static func leaderless(_ report: ClusterReport) -> [Finding] {
         report.leaderless.map { shortage in
+            let old: [Int32] = shortage.brokers.filter { report.outdatedBrokers[$0] != nil }
+            guard old.isEmpty else {
+                return Finding(
+                    what: "No leader serves clients: \(shortage.name).",
+                    advice: "Do not recover anything: first upgrade broker \(Words.list(old)), "
+                        + "which may have been elected without knowing the topic."
+                )
+            }
             let away = report.brokersAway.filter(shortage.brokers.contains)
             guard !away.contains(where: report.cluster.unreachedBrokers.contains) else {
                 return Finding(
