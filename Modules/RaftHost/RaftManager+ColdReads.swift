@@ -114,14 +114,39 @@ extension RaftManager {
         ) { result in
             loop.execute {
                 let (manager, read, done) = bound.value
-                manager.take(result, of: read)
+                manager.takeWithRemains(result, of: read)
                 let entries = (try? result.get()) ?? []
                 done(entries.reduce(0) { $0 + $1.payload.count })
             }
         }
     }
 
-    private func take(_ result: Result<[Entry], RaftLogError>, of read: ColdRead) {
+    /// Ends a read, but first reads what is left of an entry that is about to be passed over.
+    ///
+    /// The log counts the read as running until then, so it is not asked for a second time.
+    private func takeWithRemains(_ result: Result<[Entry], RaftLogError>, of read: ColdRead) {
+        let replica = read.replica
+        guard !replica.isStopped, case .failure(.entryDamaged(let damage)) = result,
+            damage.index == damage.last, replica.waitsInVain(for: damage, at: read.from)
+        else { return take(result, of: read, remains: nil) }
+        let bound = NIOLoopBound((self, read), eventLoop: eventLoop)
+        let loop = eventLoop
+        replica.directory.readRemains(replica.id, at: damage.index) { found in
+            loop.execute {
+                let (manager, read) = bound.value
+                switch found {
+                case .success(let remains): manager.take(result, of: read, remains: remains)
+                case .failure(let error): manager.take(.failure(error), of: read, remains: nil)
+                }
+            }
+        }
+    }
+
+    private func take(
+        _ result: Result<[Entry], RaftLogError>,
+        of read: ColdRead,
+        remains: EntryRemains?
+    ) {
         let replica = read.replica
         guard !replica.isStopped, !replica.isSuspect else { return }
         switch result {
@@ -130,7 +155,8 @@ extension RaftManager {
             replica.log.finishRead(from: read.from, [])
             replica.watchFailedRead(error, from: read.from, to: read.to, bytes: read.bytes)
             replica.readFailed(error)
-            guard case .entryDamaged(let damage) = error, replica.passes(damage, at: read.from)
+            guard case .entryDamaged(let damage) = error,
+                replica.passes(damage, at: read.from, remains: remains)
             else {
                 // Later it is asked for again: at once would be without end.
                 replica.retriesReads = true

@@ -27,6 +27,8 @@ struct Repairs {
     var told: [LogIndex: DamagedEntry] = [:]
     /// The last damaged entry that was to be left behind; no state is saved there.
     var leftBehind: LogIndex?
+    /// What is left of the entry that the state machine is about to pass over.
+    var remains: EntryRemains?
     /// The entry that was repaired last.
     var lastRepaired: LogIndex?
     /// Until this tick more damage is expected, since a run was repaired a moment ago.
@@ -401,13 +403,34 @@ extension Replica {
         for damage in damaged { noteDamage(damage) }
     }
 
+    /// Whether the state machine waits at `index` for an entry that nobody will give back.
+    func waitsInVain(for damage: DamagedEntry, at index: LogIndex) -> Bool {
+        isOnlyCopy && !damage.mayBeWhole && index == applied + 1
+    }
+
     /// Has the state machine pass over an entry that nobody has any more, as it does at a start.
     ///
     /// - Parameter index: the entry that it needs next.
+    /// - Parameter remains: what is left of that entry.
     /// - Returns: whether it goes on.
-    func passes(_ damage: DamagedEntry, at index: LogIndex) -> Bool {
-        guard isOnlyCopy, !damage.mayBeWhole, index == applied + 1 else { return false }
-        return log.pass(over: damage, from: index)
+    func passes(_ damage: DamagedEntry, at index: LogIndex, remains: EntryRemains?) -> Bool {
+        guard waitsInVain(for: damage, at: index), log.pass(over: damage, from: index) else {
+            return false
+        }
+        repairs.remains = remains
+        return true
+    }
+
+    /// Tells the state machine of a lost entry what a start would; false if it must stop.
+    ///
+    /// - Parameter row: the one that stands for the entry, and knows only its place.
+    func lose(_ row: EntryRow) -> Bool {
+        guard let remains = repairs.remains, remains.row.index == row.index else {
+            return stateMachine.lost(row)
+        }
+        repairs.remains = nil
+        if let bytes = remains.bytes { stateMachine.salvage(remains.row, from: bytes) }
+        return stateMachine.lost(remains.row)
     }
 }
 

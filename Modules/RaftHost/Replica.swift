@@ -372,7 +372,7 @@ extension Replica {
             if !row.flags.contains(.lost) {
                 stateMachine.apply(row, entry.payload)
                 if row.isCommand { obey(row, entry.payload) }
-            } else if !stateMachine.lost(row) {
+            } else if !lose(row) {
                 LogLines.damaged(self, "entry \(entry.index) is lost", manager.logger)
                 fallSilent()
             }

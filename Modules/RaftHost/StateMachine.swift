@@ -36,7 +36,7 @@ public protocol StateMachine: AnyObject {
     /// The answer is false if the state means nothing without it; then the replica falls silent.
     func lost(_ row: EntryRow) -> Bool
 
-    /// Takes what it can verify of a damaged command at the start, before it hears of its loss.
+    /// Takes what it can verify of a damaged command, before it hears of its loss.
     ///
     /// - Parameter remains: the bytes on disk, any of which may be wrong.
     func salvage(_ row: EntryRow, from remains: [UInt8])

@@ -48,13 +48,50 @@ extension LogDirectory {
     /// Zeros stand for what cannot be read. The answer is nil for any other entry.
     /// - Thread: as for a scan, which may be under way.
     public func remains(of row: EntryRow, in group: RaftGroupID) -> [UInt8]? {
-        guard row.isCommand, row.flags.contains(.side), !row.flags.contains(.lost),
-            let store = writer.store(of: group)
+        guard let store = writer.store(of: group) else { return nil }
+        return segmentsAtStart(store).remains(of: row)
+    }
+
+    /// Reads what is left of one damaged entry while its group runs; nil if its row is lost, too.
+    ///
+    /// - Parameter completion: called on the reader's thread.
+    public func readRemains(
+        _ group: RaftGroupID,
+        at index: LogIndex,
+        completion: @escaping @Sendable (Result<EntryRemains?, RaftLogError>) -> Void
+    ) {
+        let isEnough = { @Sendable (view: GroupView) in view.written.index >= index }
+        let body = { @Sendable (reader: SegmentReader) throws(RaftLogError) -> EntryRemains? in
+            if let entry = reader.view.unwritten(at: index) {
+                return entry.row.flags.contains(.lost) ? nil : EntryRemains(row: entry.row)
+            }
+            let row: EntryRow = try reader.row(at: index)
+            guard !row.flags.contains(.lost) else { return nil }
+            return EntryRemains(row: row, bytes: reader.remains(of: row))
+        }
+        read(group, until: isEnough, body, completion: completion)
+    }
+}
+
+/// What is left of an entry whose payload is damaged.
+public struct EntryRemains: Sendable {
+    /// Its row, which is whole.
+    public let row: EntryRow
+    /// The bytes of a command, any of which may be wrong; nil for any other entry.
+    public let bytes: [UInt8]?
+
+    init(row: EntryRow, bytes: [UInt8]? = nil) {
+        self.row = row
+        self.bytes = bytes
+    }
+}
+
+extension SegmentReader {
+    fileprivate func remains(of row: EntryRow) -> [UInt8]? {
+        guard row.isCommand, !row.flags.contains(.lost), let span = view.span(holding: row.index)
         else { return nil }
-        let reader = segmentsAtStart(store)
-        guard let span = reader.view.span(holding: row.index) else { return nil }
         var buffer = ByteBufferAllocator().buffer(capacity: row.length)
-        try? reader.read(reader.source(span, "side"), row.length, at: row.position, into: &buffer)
+        try? read(source(span, "side"), row.length, at: row.position, into: &buffer)
         let bytes: [UInt8] = buffer.withUnsafeReadableBytes { Array($0) }
         return bytes + [UInt8](repeating: 0, count: row.length - bytes.count)
     }

@@ -353,8 +353,15 @@ final class RecordingStateMachine: StateMachine {
 
     func lost(_ row: EntryRow) -> Bool {
         losses.append(row.index)
+        lostRows.append(row)
         return toleratesLoss
     }
+
+    private(set) var lostRows: [EntryRow] = []
+    /// What was left of damaged commands.
+    private(set) var remains: [[UInt8]] = []
+
+    func salvage(_ row: EntryRow, from remains: [UInt8]) { self.remains.append(remains) }
 
     /// The applied texts, in order.
     var texts: [String] { applied.map(\.text).filter { !$0.isEmpty } }
