@@ -168,7 +168,8 @@ extension SegmentReader {
         else { return nil }
         if row.flags.contains(.damaged) {
             let reason = "its payload was found to be wrong before"
-            return DamagedEntry(row, path: source(span, "log").path, reason: reason)
+            let ending: String = row.flags.contains(.side) ? "side" : "log"
+            return DamagedEntry(row, path: source(span, ending).path, reason: reason)
         }
         do throws(RaftLogError) { _ = try payload(of: row, in: span) } catch {
             if case .entryDamaged(let damage) = error { return damage }

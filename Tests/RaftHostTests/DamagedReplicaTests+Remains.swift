@@ -49,6 +49,18 @@ extension DamagedReplicaTests {
         #expect(areCommands == [true])
     }
 
+    @Test func `a damaged note that is known from before is named with its own file`() throws {
+        let (cluster, last) = try clusterWithDamagedNote()
+        try cluster.start(last)
+        let replica = try #require(cluster.replica(last))
+        try last.manager?.continueAlone(1001, after: replica.term)
+        let isNamed = cluster.run {
+            let known: [DamagedEntry] = replica.directory.knownDamage(of: replica.log)
+            return known.contains { $0.reason.hasSuffix("before") && $0.path.hasSuffix(".side") }
+        }
+        #expect(isNamed)
+    }
+
     @Test func `whoever is left alone gets the row of a damaged batch`() throws {
         let (cluster, _) = try cluster(10)
         cluster.toleratesLoss = true
