@@ -8,7 +8,10 @@ public enum StorageLogLines {
     /// A crash had cut the last write short.
     public static func truncated(_ logger: Logger) {
         logger.notice(
-            "The last write before a crash was incomplete; it was never acknowledged, and is cut",
+            """
+            The last write before a crash is incomplete, and is cut; it was not acknowledged, \
+            unless the disk has damaged it since
+            """,
             metadata: ["message-id": "\(MessageID.logTruncated)"]
         )
     }

@@ -26,7 +26,7 @@ public final class LogDirectory: Sendable {
     public let damage: String?
     /// The files of the write-ahead log in which that was, where they are kept now.
     public let setAside: [String]
-    /// Whether a crash had cut the last write short; it was never acknowledged.
+    /// Whether the last write was not whole: cut short by a crash, or damaged since.
     public let hasTornEnd: Bool
     /// Whether an only copy goes on although damage may have cost its newest entries.
     ///

@@ -4,7 +4,7 @@ import Raft
 
 /// How the reading of a write-ahead log ended.
 enum WALEnd: Equatable, Sendable {
-    /// After a whole frame, or after the torn last one, which was never acknowledged.
+    /// After a whole frame, or after the last one if that looks torn.
     case tail(WALPosition)
     /// Where the disk cannot give back whether there was another frame.
     case unreadable(WALPosition)

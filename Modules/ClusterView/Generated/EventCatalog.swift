@@ -231,6 +231,7 @@ mend the network between this machine and the others.
 -- fa6ade754a8a42cf833b0153f427d566
 Subject: A torn write at the log's end was cut
 The process or the machine ended in the middle of a write. Nothing needs to be done.
+Damage to a whole last write looks the same: then an only copy has lost its messages.
 If the machine was not switched off: journalctl -b -1 -e for the reason of the crash.
 -- 777afb4b65884247971121765c70a3dd
 Subject: A replica's data is damaged; it neither votes nor acknowledges
