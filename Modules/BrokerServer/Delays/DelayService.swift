@@ -285,12 +285,16 @@ extension DelayService {
     func tellOfUnread(_ count: Int, lost: Int, in partition: Partition, _ error: RaftLogError) {
         // A loss is always logged, even if the budget for such lines is used up.
         guard let unlogged = lines.take(.unread) ?? (lost > 0 ? 0 : nil) else { return }
-        let fate = lost > 0 ? "\(lost) of them are lost: there is no other copy" : "they wait"
+        let place = "\(partition.topic)-\(partition.id)"
+        let which: String =
+            count == 1 ? "1 message of \(place) is" : "\(count) messages of \(place) are"
+        var fate: String = count == 1 ? "it waits" : "they wait"
+        if lost > 0 {
+            let some: String = lost == 1 ? "1 of them is" : "\(lost) of them are"
+            fate = "\(count == 1 ? "it is" : some) lost: there is no other copy"
+        }
         logger.error(
-            """
-            \(count) messages of \(partition.topic)-\(partition.id) are due and cannot be read: \
-            \(error); \(fate)\(BrokerLogLines.more(unlogged))
-            """,
+            "\(which) due and cannot be read: \(error); \(fate)\(BrokerLogLines.more(unlogged))",
             metadata: fields(partition, lost > 0 ? .entryLost : .messagesWait)
         )
     }

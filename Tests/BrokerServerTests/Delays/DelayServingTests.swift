@@ -235,7 +235,7 @@ import Testing
         #expect(try await list(client).delayedCount == 1, "the read may only have gone wrong")
         try await skipTime(at: broker)
         try await eventually { try await list(client).delayedCount == 0 }
-        #expect(broker.log.texts.contains { $0.contains("1 of them are lost") })
+        #expect(broker.log.texts.contains { $0.contains(" is lost: there is no other copy") })
         try await broker.stop()
     }
 
