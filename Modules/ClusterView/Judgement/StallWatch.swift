@@ -30,7 +30,7 @@ public struct StallWatch: Sendable {
 
     /// Looks at the cluster if that is due, and gives the findings that are new.
     ///
-    /// - Parameter awaited: gives the moves that are waited for; it is called only if a look is due.
+    /// - Parameter awaited: gives the moves that are waited for; called only if a look is due.
     public mutating func look(
         _ client: ClusterClient,
         at awaited: () async -> [ReassignmentDescription]
