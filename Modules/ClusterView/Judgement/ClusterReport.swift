@@ -55,6 +55,8 @@ public struct ClusterReport: Sendable {
 
     /// The brokers whose copy of each partition lies on a full disk, though they have others.
     private var onFullDisk: [PartitionName: [Int32]] = [:]
+    /// For brokers that hear no controllers, the copies that they have; asked if a disk is full.
+    private var heldWhileCutOff: [Int32: Set<PartitionName>] = [:]
 
     init(
         cluster: ClusterDescription,
@@ -115,7 +117,18 @@ public struct ClusterReport: Sendable {
         if earlier == nil { report.emptyingBrokers = await emptying(leaving, moves, client) }
         let partlyFull = cluster.brokers.filter { $0.condition?.fullDirectories.isEmpty == false }
         report.noteFullDisks(among: await client.directories(on: partlyFull))
+        if cluster.brokers.contains(where: { ($0.condition?.diskState ?? 0) >= 2 }) {
+            let cutOff = cluster.brokers.filter { $0.condition?.lacksControllers == true }
+            report.noteCopiesOfCutOffBrokers(await client.directories(on: cutOff))
+        }
         return report
+    }
+
+    /// Learns which copies the brokers have that hear no controllers, and so make no new ones.
+    mutating func noteCopiesOfCutOffBrokers(_ directories: [DirectoryDescription]) {
+        for directory in directories {
+            heldWhileCutOff[directory.broker, default: []].formUnion(directory.copies.keys)
+        }
     }
 
     /// Learns which copies lie on the full disks of brokers that have room on others.
@@ -320,8 +333,13 @@ public struct ClusterReport: Sendable {
     }
 
     private func lacksRoom(_ topic: String, _ partition: PartitionDescription) -> Bool {
-        cluster.lacksRoom(
-            for: partition,
+        // A copy that cannot be made is as good as away, unlike one that catches up.
+        var judged = partition
+        for (broker, held) in heldWhileCutOff where !partition.inSync.contains(broker) {
+            if !held.contains(PartitionName(topic, partition.id)) { judged.offline.append(broker) }
+        }
+        return cluster.lacksRoom(
+            for: judged,
             coming: move(topic, partition)?.adding ?? [],
             onFullDisk: fullDisks(topic, partition)
         )

@@ -405,10 +405,17 @@ public struct Finding: Encodable, Equatable, Sendable {
             }
             let full = report.cluster.brokers.filter { $0.condition?.diskState == 2 }.map(\.id)
                 .filter { behind.contains($0) }
-            let remedy =
-                full.isEmpty
-                ? "They catch up by themselves after a restart."
-                : "Make room on the disk of broker \(Words.list(full)); then they catch up."
+            let cutOff: [Int32] = report.cluster.brokers
+                .filter { $0.condition?.lacksControllers == true && behind.contains($0.id) }
+                .map(\.id)
+            var remedy = "They catch up by themselves after a restart."
+            if !full.isEmpty {
+                remedy = "Make room on the disk of broker \(Words.list(full)); then they catch up."
+            } else if !cutOff.isEmpty {
+                remedy =
+                    "New copies are made only when broker \(Words.list(cutOff)) hears the "
+                    + "controllers again; others catch up by themselves."
+            }
             return Finding(
                 what: "Copies on broker \(Words.list(behind)) are behind: \(shortage.name).",
                 advice: """
