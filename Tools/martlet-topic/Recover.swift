@@ -18,7 +18,7 @@ struct Recover: ToolCommand {
 
             The best copy is the newest one. The others are deleted even if they answer. So if \
             several are left, they are read first, and repair each other. If one stays damaged, \
-            the partition is not recovered.
+            the partition is not recovered. A single copy is not read first, and may be damaged.
 
             Consumer groups that have read beyond the best copy are set back to its end. For one \
             that has members, the command is shown that does it once they are stopped, and \
@@ -334,8 +334,9 @@ struct Recover: ToolCommand {
             )
         case let best?:
             print(
-                "  records below \(committed) are complete; later ones are kept as far as the best "
-                    + "copy has them, and what only lost copies had from \(best) on is missing"
+                "  records below \(committed) are all there, unless they are damaged (martlet log "
+                    + "scrub tells afterwards); later ones are kept as far as the best copy has "
+                    + "them, and what only lost copies had from \(best) on is missing"
             )
         }
     }
