@@ -124,7 +124,7 @@ struct Audit: ToolCommand {
             print(printable("\(time)  \(line.host ?? "-")  \(line.textWithUser)"))
             if let last = line.lastPurge {
                 let purges = Words.count(Int(clamping: line.laterPurges), "more purge")
-                print("    and \(purges) like this, up to \(JournalClock.full(last))")
+                print("    and \(purges) like this, last logged at \(JournalClock.full(last))")
             }
             if let other = line.otherCluster {
                 print("    of another cluster, \(printable(other)): not compared")

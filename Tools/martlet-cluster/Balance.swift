@@ -13,7 +13,7 @@ struct Balance: ToolCommand {
             are copies. A tool that is interrupted stops nothing that has begun, and begins \
             nothing more; run it again to go on. A plan leaves out brokers that are away, and \
             partitions that are still getting copies; with --json, away_brokers and copying tell \
-            of them.
+            of them. --json needs --dry-run.
             """
     )
 

@@ -16,7 +16,8 @@ struct Decommission: ToolCommand {
             at a time, while clients go on. The controllers do that: a tool that is interrupted \
             stops nothing, and the same command shows how far it is. When the broker is empty, \
             the cluster removes it, and brokerd ends there. --cancel lets the broker stay, or come \
-            back when it is started again; its copies come back with martlet cluster balance.
+            back when it is started again; its copies come back with martlet cluster balance. \
+            --json needs --dry-run.
             """
     )
 
