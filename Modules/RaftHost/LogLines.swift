@@ -116,7 +116,7 @@ enum LogLines {
     }
 
     /// What an operator calls the daemon that holds a replica.
-    private static func name(_ node: NodeID, of replica: Replica) -> String {
+    static func name(_ node: NodeID, of replica: Replica) -> String {
         "\(replica.id == .metadata ? "controller" : "broker") \(node.owner)"
     }
 

@@ -13,6 +13,8 @@ struct FirstStateRepair {
     var nextTick: UInt64 = 0
     /// When another replica was first asked to lead because of it.
     var handoverTick: UInt64?
+    /// Whether the refusal of another replica's state was logged.
+    var hasToldOfRefusal = false
 
     /// So many ticks a replica that lags waits for another leader: 5 s.
     static let handoverTicks: UInt64 = 50
@@ -114,6 +116,14 @@ extension Replica {
         guard isFirstStateDamaged, let entry = answer.message.entries.first else { return }
         let state = log.firstState(entry.payload.copyBytes())
         guard entry.index == state.point.index, answer.chain == state.point.chain else { return }
+        if log.hasCleanedRecords {
+            // It may have forgotten aborted records that are gone there, and are still here.
+            let needed = stateMachine.cleanedEnd(neededBy: state.state)
+            guard needed <= cleanedEndOffset ?? 0 else {
+                let source = answer.message.from
+                return LogLines.firstStateRefused(self, from: source, needed, manager.logger)
+            }
+        }
         let bound = NIOLoopBound(self, eventLoop: manager.eventLoop)
         let loop = manager.eventLoop
         directory.repairFirstState(id, with: state) { _ in

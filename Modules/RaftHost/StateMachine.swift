@@ -19,6 +19,9 @@ public protocol StateMachine: AnyObject {
     /// Damaged records are not replaced by those of a replica that has cleaned less than that.
     var cleanedEndNeeded: Offset { get }
 
+    /// The same for a saved state, which may be another replica's.
+    func cleanedEnd(neededBy state: [UInt8]) -> Offset
+
     /// Takes a committed entry that was found on disk at start.
     ///
     /// `bytes` holds the batch's header, or all of the payload if `wantsPayloadAtRecovery`, and
@@ -119,6 +122,9 @@ extension StateMachine {
 
     /// Whatever cleaning has removed may come back.
     public var cleanedEndNeeded: Offset { 0 }
+
+    /// No state relies on cleaning.
+    public func cleanedEnd(neededBy state: [UInt8]) -> Offset { 0 }
 
     /// A state machine that uses no tickets has nothing to do.
     public func proposalEnded(_ ticket: ProposalTicket, _ outcome: ProposalOutcome) {}

@@ -420,6 +420,11 @@ final class RecordingStateMachine: StateMachine {
         hasBlankState ? [] : nil
     }
 
+    /// Up to where all saved states rely on cleaning.
+    var cleanedEndOfStates: Offset = 0
+
+    func cleanedEnd(neededBy state: [UInt8]) -> Offset { cleanedEndOfStates }
+
     var refusesStates = false
 
     func restore(_ snapshot: [UInt8], index: LogIndex) -> Bool {

@@ -107,6 +107,11 @@ extension Partition {
     /// Aborted transactions before this offset may be forgotten, so their records must stay gone.
     public var cleanedEndNeeded: Offset { producers.transactions.forgottenEnd }
 
+    /// The same for a saved state; 0 if it is none, since no replica goes on with that.
+    public func cleanedEnd(neededBy state: [UInt8]) -> Offset {
+        PartitionState(state, producersMax: .max)?.producers.transactions.forgottenEnd ?? 0
+    }
+
     /// Where a log without new records is cleaned again, since it has more notes than records.
     private func endBehindNotes(in replica: Replica) -> Offset? {
         let (offset, bytes) = cleaning.noteSegments
