@@ -24,6 +24,8 @@ final class BaseFetch {
     var copy: BaseCopy?
     /// Tells whether all pieces are of the same records; nil before the first one.
     var mark: UInt64?
+    /// Up to where the log's first state relies on cleaning; nil until that matters.
+    var neededByFirstState: Offset?
     /// The offset from which the next piece goes on.
     var next: Offset = 0
     /// Whether the disk is at work for it.

@@ -198,8 +198,14 @@ extension RaftManager {
         guard let mark = answer.chain, fetch.mark ?? mark == mark else {
             return replica.endBaseFetch()
         }
+        let keepsFirstState = fetch.snapshot == nil && fetch.entries == nil
+        if keepsFirstState, !fetch.keepsSound, learntEnd < copy.end, fetch.neededByFirstState == nil
+        {
+            return takeAfterFirstState(answer, fetch, for: replica)
+        }
         // Not the end of what was learnt here: damage may have hidden that.
-        let needed = min(replica.stateMachine.cleanedEndNeeded, replica.log.entriesStartOffset)
+        let reliedOn = max(replica.stateMachine.cleanedEndNeeded, fetch.neededByFirstState ?? 0)
+        let needed = min(reliedOn, replica.log.entriesStartOffset)
         guard fetch.snapshot != nil || learntEnd >= needed else {
             LogLines.baseRefused(replica, from: fetch.source, learntEnd, needed: needed, logger)
             return replica.endBaseFetch()
@@ -231,6 +237,35 @@ extension RaftManager {
                 case .failure(let error):
                     replica.fail(fetch, with: error)
                 }
+            }
+        }
+    }
+
+    /// Takes a piece once it is known how much cleaning the log's first state relies on.
+    ///
+    /// That state may be another replica's, and have forgotten more than the one in memory.
+    private func takeAfterFirstState(
+        _ answer: ReceivedMessage,
+        _ fetch: BaseFetch,
+        for replica: Replica
+    ) {
+        fetch.isBusy = true
+        let bound = NIOLoopBound((self, replica, fetch, answer), eventLoop: eventLoop)
+        let loop = eventLoop
+        replica.directory.readFirstState(replica.id) { result in
+            loop.execute {
+                let (manager, replica, fetch, answer) = bound.value
+                guard replica.baseFetch === fetch, !replica.isStopped, !replica.isSuspect else {
+                    return
+                }
+                fetch.isBusy = false
+                // If it is damaged, the one that replaces it has to fit these records.
+                fetch.neededByFirstState = 0
+                if case .success(let first) = result {
+                    let needed = replica.stateMachine.cleanedEnd(neededBy: first.state)
+                    fetch.neededByFirstState = needed
+                }
+                manager.take(answer, for: replica)
             }
         }
     }

@@ -40,4 +40,16 @@ extension CleanedLogTests {
         #expect(try clean(cluster, host) != nil)
         #expect(cluster.run(ticks: 300) { !replica.isFirstStateDamaged })
     }
+
+    @Test func `what only the first state has forgotten does not come back`() throws {
+        let (cluster, host) = try started()
+        let replica = try loseBase(cluster, host)
+        host.machines[1001]?.cleanedEndOfStates = 20
+        #expect(!cluster.run(ticks: 500) { !replica.lacksEntries })
+        #expect(host.log.texts.count { $0.contains("before offset 20 could come back") } == 1)
+        for other in cluster.hosts.prefix(3) where other !== host {
+            #expect(try clean(cluster, other) != nil)
+        }
+        #expect(cluster.run(ticks: 1_000) { !replica.lacksEntries })
+    }
 }
