@@ -194,7 +194,9 @@ extension Replica {
             noteFirstStateDamage("\(error)")
             if findsWholeFirstState() { return log.finishRead(of: nil) }
             // Nobody could replace the only voter: new copies wait until the log begins later.
-            if voters == [nodeID], blankFirstState == nil { return log.finishRead(of: nil) }
+            // They also wait if cleaning has still to remove what a blank state would show.
+            let waits = voters == [nodeID] || log.learntEndOffset < log.entriesStartOffset
+            if waits, blankFirstState == nil { return log.finishRead(of: nil) }
         }
         guard case .damaged = error, let blank = blankFirstState else {
             log.finishRead(of: nil)

@@ -52,4 +52,35 @@ extension CleanedLogTests {
         }
         #expect(cluster.run(ticks: 1_000) { !replica.lacksEntries })
     }
+
+    /// Has memory for the keys of five records.
+    final class ShortOfMemory: LogCleaner {
+        func scan(_ row: EntryRow, _ batch: [UInt8]) -> Bool { row.baseOffset < 5 }
+
+        func clean(_ row: EntryRow, _ batch: [UInt8]) -> CleanedBatch { .whole }
+    }
+
+    @Test func `a leader goes on when records that are not cleaned rule out a blank state`() throws
+    {
+        let cluster = HostCluster(hosts: 3)
+        cluster.keepsRecords = true
+        try cluster.startGroup()
+        let leader = try #require(cluster.waitForLeader())
+        let replica = try #require(cluster.replica(leader))
+        let others = cluster.hosts.filter { $0 !== leader }
+        cluster.kill(others[0])
+        try addSegment(cluster, leader)
+        leader.manager?.directory.clean(1001, upTo: replica.applied, by: ShortOfMemory()) { _ in }
+        cluster.settle()
+        replica.log.adoptBeginning()
+        try #require(replica.log.learntEndOffset < replica.log.entriesStartOffset)
+        let path = try newestState(of: leader)
+        leader.files.flipBit(of: path, at: 80)
+        cluster.kill(others[1])
+        try cluster.start(others[0])
+        #expect(cluster.run(ticks: 300) { replica.isFirstStateDamaged })
+        #expect(!cluster.run(ticks: 200) { replica.isSuspect })
+        leader.files.flipBit(of: path, at: 80)
+        #expect(cluster.run(ticks: 300) { cluster.replica(others[0])?.highWatermark == 10 })
+    }
 }

@@ -112,6 +112,14 @@ extension Partition {
         PartitionState(state, producersMax: .max)?.producers.transactions.forgottenEnd ?? 0
     }
 
+    /// What a blank state at an offset has to know of transactions; nil if it cannot hold that.
+    ///
+    /// - Parameter first: the first offset that can be read.
+    func blankTransactions(at end: Offset, from first: Offset) -> TransactionHistory? {
+        let cleanedEnd = max(first, replica?.log.learntEndOffset ?? end)
+        return producers.transactions.ended(before: end, cleanedEnd: cleanedEnd)
+    }
+
     /// Where a log without new records is cleaned again, since it has more notes than records.
     private func endBehindNotes(in replica: Replica) -> Offset? {
         let (offset, bytes) = cleaning.noteSegments

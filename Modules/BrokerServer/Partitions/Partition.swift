@@ -423,8 +423,10 @@ extension Partition: StateMachine {
         at offset: Offset,
         from first: Offset
     ) -> [UInt8]? {
-        guard !keepsState else { return nil }
-        var producers = ProducerState(producersMax: producersMax)
+        guard !keepsState, let known = blankTransactions(at: offset, from: first) else {
+            return nil
+        }
+        var producers = ProducerState(producersMax: producersMax, transactions: known)
         producers.lose(index: index.rawValue)
         // The age of the records in the log is not known.
         let open = LogHistory.Segment(end: offset, bytes: 0, maxTimestamp: .max, time: -1)

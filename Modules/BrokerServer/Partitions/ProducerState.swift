@@ -159,8 +159,8 @@ public struct ProducerState: Sendable {
     /// Goes on with what was committed before.
     init(
         producersMax: Int,
-        committed: [Int64: Producer],
-        lostIndex: UInt64,
+        committed: [Int64: Producer] = [:],
+        lostIndex: UInt64 = 0,
         transactions: TransactionHistory
     ) {
         self.producersMax = producersMax

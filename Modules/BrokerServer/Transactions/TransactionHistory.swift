@@ -112,6 +112,20 @@ struct TransactionHistory: Equatable, Sendable {
             && aborted[aborted.count - Self.abortedKept].lastOffset >= start
     }
 
+    /// The aborted ones that end before an offset, for a blank state there.
+    ///
+    /// - Parameter cleanedEnd: from where on aborted records may be left.
+    /// - Returns: nil if these may be of a transaction that is open at `end` and not committed
+    ///   since: a state without producers cannot hold it.
+    func ended(before end: Offset, cleanedEnd: Offset) -> TransactionHistory? {
+        if cleanedEnd < end {
+            if let oldest = open.first, oldest.firstOffset < end { return nil }
+            guard self.aborted(from: end, to: end).isEmpty else { return nil }
+        }
+        let count = aborted.firstPosition { $0.lastOffset >= end }
+        return TransactionHistory(aborted: Deque(aborted[..<count]))
+    }
+
     /// The aborted transactions with records between two offsets, in the order of their first ones.
     ///
     /// - Source: Kafka's `TransactionIndex.collectAbortedTxns`.
