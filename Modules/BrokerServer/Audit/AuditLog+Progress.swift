@@ -96,9 +96,10 @@ extension AuditLog {
         by requester: Requester
     ) {
         guard count > 0 else { return }
+        let messages: String = count == 1 ? "1 held message" : "\(count) held messages"
         let what = """
-            \(verb) held messages of partition \(place.topic)-\(place.partition), \(count) found \
-            for: \(Self.list(details))
+            \(verb) \(messages) of partition \(place.topic)-\(place.partition); the request \
+            named \(Self.list(details))
             """
         let topic = AccessResource.topic(place.topic)
         let number = place.partition

@@ -18,12 +18,12 @@ extension DelayServingTests {
         #expect(try await decide(1, names: ["a", "absent"], client) == 1)
         #expect(try await decide(2, names: ["b"], client) == 1)
         let expected = [
-            "cancelled held messages of partition t-0, 1 found for: \(id)",
-            #"committed held messages of partition t-0, 1 found for: "a", "absent""#,
-            #"rolled back held messages of partition t-0, 1 found for: "b""#,
+            "cancelled 1 held message of partition t-0; the request named \(id)",
+            #"committed 1 held message of partition t-0; the request named "a", "absent""#,
+            #"rolled back 1 held message of partition t-0; the request named "b""#,
         ]
         #expect(broker.audited(.heldMessagesDecided) == expected)
-        let lines = broker.log.lines.filter { $0.text.contains("held messages of partition") }
+        let lines = broker.log.lines.filter { $0.text.contains("held message of partition") }
         #expect(Set(lines.map { $0.metadata["MARTLET_OPERATION"] }).count == 3)
         #expect(lines.allSatisfy { $0.metadata["MARTLET_PARTITION"] == "0" })
         await client.close()
