@@ -5,6 +5,13 @@ import RaftLog
 extension LogLines {
     /// What helps against an entry that the only copy of a partition has lost.
     static func wayOut(of entry: DamagedEntry, in replica: Replica) -> String {
+        guard entry.nextOffset > replica.stateMachine.firstOffset else {
+            return """
+                No trim is needed: the log leaves it behind by itself, once the delayed messages \
+                up to it are moved. If new copies still wait, martlet cluster doctor names the \
+                cause, such as a full disk or messages that must be cancelled
+                """
+        }
         let identity = replica.log.identity
         let topic = "\(identity.topicName)"
         let options = "--partition \(identity.partition) --before \(entry.nextOffset)"

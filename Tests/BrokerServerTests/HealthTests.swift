@@ -245,7 +245,8 @@ import Testing
         }
         let line = try #require(broker.log.texts.first { $0.contains("no records") })
         #expect(line.contains("readers go on, but new copies stop there"))
-        #expect(line.contains("martlet topic trim"))
+        // No record lies before it, so a trim would delete nothing.
+        #expect(line.contains("No trim is needed") && !line.contains("martlet topic trim"))
         try await broker.stop()
     }
 

@@ -72,6 +72,18 @@ import Testing
         try await broker.stop()
     }
 
+    @Test func `the journal advises a trim that deletes something`() async throws {
+        let first = try await TestBroker.start()
+        try await first.createTopic("t")
+        let broker = try await damaged(first)
+        let client = try await broker.client()
+        _ = try await ServingTests.fetch(client, ServingTests.fetchRequest("t", 3))
+        try await eventually("the trim is advised") {
+            broker.log.texts.contains { $0.contains("topic trim t --partition 0 --before ") }
+        }
+        try await broker.stop()
+    }
+
     @Test func `a start does not name trimmed damage again`() async throws {
         let first = try await TestBroker.start()
         try await first.createTopic("t")
