@@ -328,6 +328,15 @@ extension Replica {
         deletedDamage.contains { !$0.mayBeWhole && $0.index <= index && index <= $0.last }
     }
 
+    /// Whether an entry is damaged, and not all others were asked for it often enough yet.
+    public func stillAsks(for index: LogIndex) -> Bool {
+        let others = max(1, members.count - 1)
+        return repairs.entries.contains { entry in
+            entry.damage.index <= index && index <= entry.damage.last
+                && !entry.isHopeless(askedOf: others)
+        }
+    }
+
     /// Lets the log begin behind entries that nobody has, once their records are deleted.
     ///
     /// Otherwise no other replica could be filled until their whole segment has gone. The files

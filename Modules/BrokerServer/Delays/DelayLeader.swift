@@ -40,8 +40,10 @@ final class DelayLeader {
     var lastMove: Int64?
     /// Up to where damage has been a reason for a move.
     private var lastDamageEnd: LogIndex = 0
-    /// The first messages before that damage which the last move has found damaged themselves.
+    /// The first messages that the last move, or the search after it, has found damaged.
     private var damaged: [UInt64] = []
+    /// Whether all messages were read since damage began to hold up new replicas.
+    private var hasSearched = false
     /// Asks how many bytes are free on a replica's disk; tests give another answer.
     var diskBytesFree: (Replica) -> Int = { $0.diskBytesFree }
     /// The last applied entry when the disks were found full; nil while they have room.
@@ -213,6 +215,7 @@ extension DelayLeader {
         fullSince = replica.takesClientRecords ? nil : fullSince ?? replica.applied
         let start = movesForCleaning ? partition.highWatermark : partition.history.start
         let damageEnd = replica.deletedDamageEnd
+        if damageEnd == 0 { hasSearched = false }
         let end = max(held.segmentEnd(notAfter: start) ?? 0, damageEnd)
         guard !isMoving, let oldest = held.messages.oldestEntry, oldest < end else { return }
         if damageEnd > lastDamageEnd {
@@ -313,11 +316,10 @@ extension DelayLeader {
             noteLackOfRoom()
             return endMove(isDone: false)
         }
-        var (messages, bytes) = ([HeldMessage](), 0)
-        held.messages.visit(after: id, before: end) { message in
-            messages.append(message)
-            bytes += message.length
-            return bytes < Self.moveBytesMax && messages.count < DueMessageWriter.countMax
+        let (messages, bytes) = nextMessages(after: id, before: end)
+        if messages.isEmpty, !damaged.isEmpty, !hasSearched, let replica = partition.replica {
+            hasSearched = true
+            return searchForDamage(after: 0, before: replica.applied + 1)
         }
         guard let last = messages.last, partition.replica?.takesOwnRecords == true else {
             return endMove(isDone: messages.isEmpty)
@@ -327,7 +329,7 @@ extension DelayLeader {
             (found.map { DelayNote.Step.move(id: $0.id, length: $0.length) }, found.allBytes)
         } completion: { [weak self] made, unread in
             guard let self else { return }
-            noteDamaged(unread)
+            noteDamaged(unread, before: lastDamageEnd)
             // What is damaged stays where it is, and is tried again with the next move.
             guard let (steps, bytes) = made else { return move(after: last.id, before: end) }
             partition.propose(steps, bytes) { [weak self] error in
@@ -337,22 +339,52 @@ extension DelayLeader {
         }
     }
 
+    /// As many messages as are read in one step, and their bytes.
+    private func nextMessages(after id: UInt64, before end: LogIndex) -> ([HeldMessage], Int) {
+        var (messages, bytes) = ([HeldMessage](), 0)
+        held.messages.visit(after: id, before: end) { message in
+            messages.append(message)
+            bytes += message.length
+            return bytes < Self.moveBytesMax && messages.count < DueMessageWriter.countMax
+        }
+        return (messages, bytes)
+    }
+
+    /// Reads all messages, so that the damaged ones are named together; then the move ends.
+    ///
+    /// A new replica would meet each of them only after the one before it was cancelled.
+    private func searchForDamage(after id: UInt64, before end: LogIndex) {
+        let (messages, _) = nextMessages(after: id, before: end)
+        guard let last = messages.last, partition.replica != nil else {
+            return endMove(isDone: true)
+        }
+        partition.read(messages) { found in
+            found.count
+        } completion: { [weak self] _, unread in
+            guard let self else { return }
+            noteDamaged(unread, before: end)
+            searchForDamage(after: last.id, before: end)
+        }
+    }
+
     /// Remembers damaged messages that keep the log from beginning behind deleted damage.
-    private func noteDamaged(_ unread: Partition.Unread) {
+    private func noteDamaged(_ unread: Partition.Unread, before end: LogIndex) {
         guard let replica = partition.replica else { return }
-        for (id, error) in unread where damaged.count < Self.damagedMax {
-            guard case .entryDamaged(let damage) = error, !damage.mayBeWhole,
-                damage.last < lastDamageEnd
+        for (id, error) in unread {
+            guard case .entryDamaged(let damage) = error, !damage.mayBeWhole, damage.last < end
             else { continue }
             // The replica has heard only of the first one, and others may have the rest.
             replica.readFailed(error)
-            damaged.append(id)
+            if damaged.count < Self.damagedMax, !damaged.contains(id) { damaged.append(id) }
         }
     }
 
     /// Asks for attention while new replicas wait for messages that nobody has.
     private func lookAtDamaged() {
         guard !damaged.isEmpty, !isMoving, let replica = partition.replica else { return }
+        // Those that were found later are given up a few seconds later; all are named together.
+        let entries: [LogIndex] = damaged.compactMap { held.messages[$0]?.entry }
+        guard !entries.contains(where: { replica.stillAsks(for: $0) }) else { return }
         let ids = damaged.filter { id in
             guard let message = held.messages[id] else { return false }
             return replica.hasGivenUp(message.entry)

@@ -129,6 +129,36 @@ import Testing
         }
     }
 
+    @Test func `damaged delayed messages that nobody has read are named, too`() async throws {
+        let first = try await TestBroker.start()
+        try await first.createTopic("t", configs: ["martlet.delay.enable": "true"])
+        let client = try await first.client()
+        for value in ["stricken", "whole", "broken", "ruined"] {
+            let batch = try SampleRecord.batch([SampleRecord(value, ["martlet-delay": "1h"])])
+            #expect(try await ServingTests.produce(client, "t", batch).errorCode == 0)
+        }
+        try await first.stop()
+        let broker = try await TestBroker.start(after: first)
+        try await eventually { try await ask(broker) { $0.isConfirmedLeader } }
+        let path = try #require(broker.files.paths.first { $0.hasSuffix(".side") })
+        let bytes = try #require(broker.files.contents(of: path))
+        for value in ["stricken", "broken", "ruined"] {
+            let place = try #require(bytes.firstRange(of: Array(value.utf8)))
+            try wipe(place, of: ".side", in: broker.files)
+        }
+
+        // Of this read the replica hears only the first failure.
+        var ids = try await readMessages(broker)
+        try #require(ids.count == 4)
+        ids.remove(at: 1)
+        let expected = Trouble.damagedMessages(topic: "t", partition: 0, ids: ids)
+        try await eventually("all three are named") {
+            try await broker.reference.run { $0.shard.shared.limits.troubles.current() }
+                == [expected]
+        }
+        try await broker.stop()
+    }
+
     @Test func `a damaged delayed message that holds up new copies is named`() async throws {
         let first = try await TestBroker.start()
         try await first.createTopic("t", configs: ["martlet.delay.enable": "true"])
