@@ -13,7 +13,9 @@ struct Balance: ToolCommand {
             are copies. A tool that is interrupted stops nothing that has begun, and begins \
             nothing more; run it again to go on. A plan leaves out brokers that are away, and \
             partitions that are still getting copies; with --json, away_brokers and copying tell \
-            of them. --json needs --dry-run.
+            of them. --json needs --dry-run. The tool plans again after every ten moves. If \
+            moves that it has shown are dropped then, because a broker has gone away or \
+            somebody else moves their partitions, it ends with status 1.
             """
     )
 
@@ -35,6 +37,7 @@ struct Balance: ToolCommand {
         try await cluster.withClient("martlet-cluster") { client in
             // Asked before the plan: a move that ends in between may have been left out of it.
             var isCopying = try await Self.isCopying(client)
+            let awayBefore: [Int32] = isDryRun ? [] : await Self.awayBrokers(client)
             let plan = try await client.plan(.copies)
             if isDryRun, output.isJSON(cluster) {
                 var json = PlanJSON(plan)
@@ -50,6 +53,7 @@ struct Balance: ToolCommand {
             // Every round makes a new plan: the cluster may have changed, and the moves that are
             // over count as load.
             var stuck: Set<PartitionName> = []
+            var made: [PartitionName: [Int32]] = [:]
             while true {
                 isCopying = try await Self.isCopying(client)
                 let next = try await client.plan(.copies, movesMax: Self.roundMax)
@@ -60,6 +64,7 @@ struct Balance: ToolCommand {
                     Terminal.say("martlet cluster: \(failure.error)")
                     stuck.insert(failure.partition)
                 }
+                for move in moves { made[move.partition] = move.target }
             }
             guard stuck.isEmpty else {
                 throw ToolFailure(
@@ -69,8 +74,41 @@ struct Balance: ToolCommand {
                     advice: "Other moves may be left, too. Run this again when these can be made."
                 )
             }
+            try await Self.requireDone(plan, made: made, awayBefore: awayBefore, client)
             await Self.printEnd(isCopying, client)
         }
+    }
+
+    /// Fails if later plans have left out moves of the first one that still have to be made.
+    ///
+    /// That a move was not made says little by itself: a later plan may choose another as good.
+    private static func requireDone(
+        _ plan: BalanceDescription,
+        made: [PartitionName: [Int32]],
+        awayBefore: [Int32],
+        _ client: ClusterClient
+    ) async throws {
+        let unmade: [PlannedMove] = plan.moves.filter { made[$0.partition] != $0.target }
+        // A long plan lists only its first moves.
+        guard !unmade.isEmpty || made.count < plan.moveCount else { return }
+        let what = "not all moves of the plan were made"
+        let gone: [Int32] = await awayBrokers(client).filter { !awayBefore.contains($0) }
+        guard gone.isEmpty else {
+            throw ToolFailure(
+                .refused,
+                "\(what): broker \(Words.list(gone)) has gone away",
+                advice: "Run this again when it is back or removed."
+            )
+        }
+        let listed: [PartitionName] = try await client.reassignments().map(\.partition)
+        // A broker may still list a move that this tool has made.
+        let moving: Set<PartitionName> = Set(listed).subtracting(made.keys)
+        guard let taken = unmade.first(where: { moving.contains($0.partition) }) else { return }
+        throw ToolFailure(
+            .refused,
+            "\(what): somebody else moves \(taken.partition)",
+            advice: "Run this again when martlet cluster status shows no more moves."
+        )
     }
 
     /// An even plan counts only copies, and a partition may stop on a full disk.
