@@ -4,7 +4,7 @@ import Model
 ///
 /// A full one is taken only if all are full. If several have equally few, the first one in the
 /// broker's settings is taken. Every daemon that applies a command has to choose the same one, so
-/// another rule needs a new feature level.
+/// another rule needs a new feature level. ClusterView's `RoomShortage` foresees the choice.
 struct DirectoryChooser {
     /// How many replicas lie in each directory; empty if no broker has more than one directory.
     private var replicaCounts: [DirectoryID: Int] = [:]

@@ -1,4 +1,5 @@
 import ArgumentParser
+import ClusterView
 import KafkaClient
 import ToolSupport
 
@@ -116,13 +117,18 @@ struct Balance: ToolCommand {
     {
         let takers = Set(moves.flatMap(\.adding))
         guard !takers.isEmpty else { return }
-        let full = try await client.survey(topics: []).brokers
+        let topics: [String] = Set(moves.map(\.partition.topic)).sorted()
+        let cluster = try await client.survey(topics: topics)
+        let full = cluster.brokers
             .filter { $0.condition?.isFull == true && takers.contains($0.id) }.map(\.id)
-        guard !full.isEmpty else { return }
+        let advice = "Make room there first, or choose the moves with martlet cluster reassign."
+        guard !full.isEmpty else {
+            return try await Plan.requireFit(moves, in: cluster, advice: advice, client)
+        }
         throw ToolFailure(
             .refused,
             "copies would move to the full disk of broker \(Words.list(full))",
-            advice: "Make room there first, or choose the moves with martlet cluster reassign."
+            advice: advice
         )
     }
 
@@ -234,6 +240,19 @@ enum Plan {
         }
         return "  \(move.partition): leader \(Words.list([move.target[0]])) instead of "
             + Words.list([move.replicas[0]])
+    }
+
+    /// Refuses moves whose new copies are larger than the free room of their disks.
+    static func requireFit(
+        _ moves: [PlannedMove],
+        in cluster: ClusterDescription,
+        advice: String,
+        _ client: ClusterClient
+    ) async throws {
+        let shortages = await RoomShortage.find(for: moves, in: cluster, client)
+        guard !shortages.isEmpty else { return }
+        let list: String = shortages.map { $0.what }.joined(separator: "; ")
+        throw ToolFailure(.refused, "new copies would not fit: \(printable(list))", advice: advice)
     }
 
     /// Orders moves and waits for their end; gives those that failed, and why.

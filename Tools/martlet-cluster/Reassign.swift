@@ -19,7 +19,8 @@ struct Reassign: ToolCommand {
             is named and not waited for: what was ordered, a cancellation too, is done once it \
             has one. Fewer copies than before are made only after a question, or with --yes. \
             A copy that stays alone is first read to its end, so that the others can repair it. \
-            If a move stands still, the command says why, or where to look, and goes on waiting.
+            If a move stands still, the command says why, or where to look, and goes on waiting. \
+            Nothing is moved if new copies are larger than the free room of their disks.
             """
     )
 
@@ -41,12 +42,16 @@ struct Reassign: ToolCommand {
     @Flag(help: "Do not ask.")
     var yes = false
 
+    @Flag(help: "Move even if new copies do not seem to fit their disks.")
+    var force = false
+
     @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
         guard (brokers == nil) == cancel else {
             throw ValidationError("give either --to BROKER,... or --cancel")
         }
+        guard !force || !cancel else { throw ValidationError("--force needs --to") }
         if let brokers { _ = try Self.list(brokers) }
     }
 
@@ -73,7 +78,7 @@ struct Reassign: ToolCommand {
             // Else their copies could not be counted, and their moves would never be seen to end.
             try await client.requireVisible(topics: places.map(\.topic))
             if let target { await warnOfAcksAll(with: target.count, client) }
-            if let target { await warnOfFullDisks(target, moves.map(\.partition), client) }
+            if let target { try await lookAtRoom(target, moves.map(\.partition), client) }
             if let target, !yes { try await ask(moves.map(\.partition), target.count, client) }
             let draining = cancel ? await Self.leavingDecommissioned(client) : [:]
             let unled = await Self.withoutLeader(among: Array(draining.keys), client)
@@ -158,15 +163,26 @@ struct Reassign: ToolCommand {
         }
     }
 
-    /// Names the brokers that would get a copy although their disks are full.
-    private func warnOfFullDisks(
+    /// Refuses copies that do not fit, and names brokers that get one although they are full.
+    private func lookAtRoom(
         _ target: [Int32],
         _ partitions: [PartitionName],
         _ client: ClusterClient
-    ) async {
+    ) async throws {
         let topics = Set(partitions.map(\.topic)).sorted()
         guard let cluster = try? await client.survey(topics: topics) else { return }
         let described = cluster.partitionsByName
+        if !force {
+            let moves = partitions.compactMap { name -> PlannedMove? in
+                guard let replicas = described[name]?.replicas else { return nil }
+                return PlannedMove(partition: name, replicas: replicas, target: target)
+            }
+            let advice = """
+                Make room there, move fewer partitions, or choose other brokers. --force moves \
+                all the same: that may fill the disk, and then the move waits.
+                """
+            try await Plan.requireFit(moves, in: cluster, advice: advice, client)
+        }
         for broker in cluster.brokers where broker.condition?.isFull == true {
             guard target.contains(broker.id),
                 partitions.contains(where: { described[$0]?.replicas.contains(broker.id) == false })

@@ -95,6 +95,23 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a copy that does not fit is not moved`() async throws {
+            try await withDisk("400m") {
+                try await TestCluster.run("no-fit") { cluster in
+                    let create = "create logs --partitions 1 --replication-factor 1"
+                    try await cluster.succeed("topic", create)
+                    try await cluster.succeed("cluster", "reassign logs --to 1")
+                    #expect(try await produce(40_000, to: "logs", cluster))
+                    let fill = "fallocate -l $(($(df -m --output=avail . | tail -1) - 20))M other"
+                    _ = try await runCommand("sh", ["-c", fill], in: cluster.directory)
+                    let words = "reassign logs --to 2 --no-wait"
+                    let move = try await cluster.attempt("cluster", words)
+                    #expect(!move.isSuccess)
+                    #expect(move.errors.contains("would not fit: logs-0 needs"), "\(move.report)")
+                }
+            }
+        }
+
         @Test func `a decommission names a move that waits for room`() async throws {
             var shape = ClusterShape()
             // Clients' records are refused while the controller still has room.

@@ -1,0 +1,108 @@
+public import KafkaClient
+import Wording
+
+/// A data directory that has less room than the copies need that are about to move there.
+///
+/// It is a forecast: what producers and other moves add meanwhile is not counted.
+public struct RoomShortage: Equatable, Sendable {
+    let broker: Int32
+    let path: String
+    let freeBytes: Int64
+    /// The partitions whose copies would go there, in the order of their moves.
+    var partitions: [PartitionName] = []
+    /// Their size together.
+    var bytes: Int64 = 0
+
+    /// `t-0 needs 80 MiB, but /data on broker 4 has 20 MiB free`.
+    public var what: String {
+        let names: String = partitions.prefix(3).map { "\($0)" }.joined(separator: ", ")
+        let more: String = partitions.count > 3 ? " and \(partitions.count - 3) more" : ""
+        let verb: String = partitions.count == 1 ? "needs" : "need"
+        return """
+            \(names)\(more) \(verb) \(Words.bytes(Int(bytes))), but \(path) on broker \(broker) \
+            has \(Words.bytes(Int(freeBytes))) free
+            """
+    }
+
+    /// Asks the brokers whether the new copies of moves fit; what is not told counts as fitting.
+    ///
+    /// - Parameter cluster: a survey with the topics of the moves.
+    public static func find(
+        for moves: [PlannedMove],
+        in cluster: ClusterDescription,
+        _ client: ClusterClient
+    ) async -> [RoomShortage] {
+        let adding: [PlannedMove] = moves.filter { !$0.adding.isEmpty }
+        guard !adding.isEmpty else { return [] }
+        let concerned = Set(adding.flatMap { $0.replicas + $0.target })
+        let asked: [BrokerDescription] = cluster.brokers.filter { concerned.contains($0.id) }
+        let told = await client.directories(of: adding.map(\.partition), on: asked)
+        let sizes: [PartitionName: Int64] = sizesAtLeaders(in: cluster, told)
+        var found: [RoomShortage] = []
+        for broker in asked {
+            let coming: [PartitionName] = adding.filter { $0.adding.contains(broker.id) }
+                .map(\.partition)
+            let bytes: Int64 = coming.reduce(0) { sum($0, sizes[$1] ?? 0) }
+            let own: [DirectoryDescription] = told.filter { $0.broker == broker.id }
+            // The list of all copies is long, and is needed only if the disk makes a difference.
+            guard own.contains(where: { ($0.freeBytes ?? bytes) < bytes }) else { continue }
+            let directories = await client.directories(on: [broker])
+            let full: [String] = broker.condition?.fullDirectories ?? []
+            found += place(coming, sizes: sizes, in: directories, full: full)
+        }
+        return found
+    }
+
+    /// New copies are filled from the leader's; others may be behind, or not yet compacted.
+    static func sizesAtLeaders(
+        in cluster: ClusterDescription,
+        _ directories: [DirectoryDescription]
+    ) -> [PartitionName: Int64] {
+        var leaders: [PartitionName: Int32] = [:]
+        for topic in cluster.topics {
+            for partition in topic.partitions {
+                leaders[PartitionName(topic.name, partition.id)] = partition.leader
+            }
+        }
+        var sizes: [PartitionName: Int64] = [:]
+        for directory in directories {
+            for (name, bytes) in directory.copies where leaders[name] == directory.broker {
+                sizes[name] = bytes
+            }
+        }
+        return sizes
+    }
+
+    /// Deals copies out to one broker's directories, and gives those that they do not fit into.
+    ///
+    /// The rule is that of Metadata's `DirectoryChooser`. But no broker tells clients that it
+    /// still spares a disk that was full: then the copy goes to another one than is foreseen here.
+    static func place(
+        _ partitions: [PartitionName],
+        sizes: [PartitionName: Int64],
+        in directories: [DirectoryDescription],
+        full: [String]
+    ) -> [RoomShortage] {
+        let usable: [DirectoryDescription] = directories.filter { !$0.isMissing }
+        let roomy: [DirectoryDescription] = usable.filter { !full.contains($0.path) }
+        let takers: [DirectoryDescription] = roomy.isEmpty ? usable : roomy
+        var counts: [Int] = takers.map { $0.copies.count }
+        var loads: [RoomShortage] = takers.map {
+            RoomShortage(broker: $0.broker, path: $0.path, freeBytes: $0.freeBytes ?? Int64.max)
+        }
+        for name in partitions {
+            guard let fewest = counts.min(), let chosen = counts.firstIndex(of: fewest) else {
+                break
+            }
+            counts[chosen] += 1
+            loads[chosen].partitions.append(name)
+            loads[chosen].bytes = sum(loads[chosen].bytes, sizes[name] ?? 0)
+        }
+        return loads.filter { $0.bytes > $0.freeBytes }
+    }
+
+    /// Adds a size that a broker has told, which may be any number.
+    private static func sum(_ total: Int64, _ size: Int64) -> Int64 {
+        total + min(max(0, size), Int64.max - total)
+    }
+}
