@@ -60,8 +60,11 @@ import Testing
         report.noteReleases([1: old, 2: new, 3: new])
         let findings = Finding.all(report)
         try #require(findings.count == 2)
-        #expect(findings[0].what.hasPrefix("Broker 1 runs a release that is too old"))
-        #expect(findings[0].advice.hasPrefix("Install Martlet 0.11.0 or later"))
+        // Without metadata, nothing shows that it is this cluster's broker 1.
+        #expect(findings[0].what.hasPrefix("Broker 1 runs a release that is too old") == isListed)
+        #expect(findings[0].advice.hasPrefix("It may belong to another cluster") == !isListed)
+        #expect(findings[0].what.contains("too old"))
+        #expect(findings[0].advice.contains("Install Martlet 0.11.0 or later"))
         #expect(findings[1].advice.hasPrefix("Do not recover anything: first upgrade broker 1"))
         #expect(report.verdict.contains("the release of 1 broker is too old"))
     }

@@ -43,6 +43,8 @@ public struct ClusterReport: Sendable {
     /// The brokers whose release is too old, with the level that they lack; only the doctor asks.
     public var outdatedBrokers: [Int32: Int] = [:]
 
+    /// Those of the outdated brokers that have no metadata, and so may not be this cluster's.
+    var outdatedWithoutMetadata: Set<Int32> = []
     /// The dead letter topic of each topic that names one.
     var deadLetterTopics: [String: String] = [:]
     /// The topics with few copies that get more by themselves.
