@@ -84,6 +84,8 @@ public final class Broker {
     /// Only used on the first shard.
     var leaderPoll = LeaderPoll()
     var settingsPoll = SettingsPoll()
+    /// When each coordinator of this shard was last handed to a broker that knows more topics.
+    var coordinatorHandovers: [RaftGroupID: NIODeadline] = [:]
     /// Limits the log lines about refused requests.
     var clientLines = LineBudget<ApiKey>()
 

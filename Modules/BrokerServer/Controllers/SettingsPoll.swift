@@ -2,6 +2,7 @@ import InterBrokerProtocol
 import Logging
 import Metadata
 import Model
+import NIOCore
 
 /// Says which broker is asked next whether settings have changed, while no controller tells that.
 ///
@@ -22,23 +23,32 @@ struct SettingsPoll {
 }
 
 extension Broker {
-    private var lacksControllers: Bool { (controllers?.standing ?? .led) != .led }
+    /// Whether this broker has controllers, and hears no leader of theirs.
+    var lacksControllers: Bool { (controllers?.standing ?? .led) != .led }
 
     /// Asks one other broker if that is due; once a second, and only on the first shard.
     func pollSettings() {
-        guard lacksControllers, shard.hasCaughtUp else { return }
+        guard lacksControllers else { return }
         let brokers = metadata.cluster.brokers.map(\.id).filter { $0 != options.brokerID }
         guard let other = settingsPoll.next(of: brokers) else { return }
         settingsPoll.asked.insert(other)
         call(other, GetSettingsVersionRequest()) { [weak self] answer in
             guard let self else { return }
             settingsPoll.asked.remove(other)
-            guard let answer, answer.version > metadata.version else { return }
-            guard lacksControllers, shard.hasCaughtUp else { return }
-            BrokerLogLines.settingsMayBeOld(other, logger)
-            shard.hasCaughtUp = false
-            others.tellAll { $0.shard.hasCaughtUp = false }
+            guard let answer, lacksControllers else { return }
+            follow(answer, of: other)
         }
+    }
+
+    private func follow(_ answer: GetSettingsVersionResponse, of other: BrokerID) {
+        if let next = answer.nextGroupID, next > metadata.cluster.nextGroupID {
+            handCoordinators(to: other, at: .now())
+            others.tellAll { $0.handCoordinators(to: other, at: .now()) }
+        }
+        guard answer.version > metadata.version, shard.hasCaughtUp else { return }
+        BrokerLogLines.settingsMayBeOld(other, logger)
+        shard.hasCaughtUp = false
+        others.tellAll { $0.shard.hasCaughtUp = false }
     }
 }
 

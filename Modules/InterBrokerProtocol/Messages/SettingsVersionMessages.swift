@@ -16,7 +16,15 @@ public struct GetSettingsVersionRequest: InterBrokerRequest {
 public struct GetSettingsVersionResponse: Codable, Equatable, Sendable {
     /// They have not changed after this version of the metadata; their last change may be older.
     public var version: MetadataVersion
+    /// The id that the next new partition will get; nil unless the broker hears the controllers and
+    /// they do not hear the one that asks.
+    public var nextGroupID: RaftGroupID?
 
     /// Makes a value from its fields.
     public init(version: MetadataVersion) { self.version = version }
+
+    private enum CodingKeys: String, CodingKey {
+        case version
+        case nextGroupID = "next_group_id"
+    }
 }
