@@ -214,7 +214,7 @@ package enum Samples {
         ]),
         WriteRecordsRequest(group: 1001, batch: [1, 2, 3]),
         ListLeadersRequest(digest: "17"),
-        GetSettingsVersionRequest(),
+        GetSettingsVersionRequest(removalsVersion: 7),
         ShareOffsetsRequest(questions: [
             ShareOffsetQuestion(group: 1001, shareGroup: "g", action: .alter, offset: 7)
         ]),

@@ -9,9 +9,12 @@ import NIOCore
 /// A broker that is cut off from the controllers goes on leading. By settings that were replaced it
 /// could delete records, drop dead letters or deliver delayed messages at once. It cannot just stop
 /// all of that: when the controllers are down nothing changes, and the disks must not fill up.
+/// The answers also tell of new topics, and of replicas here that wait to be deleted.
 struct SettingsPoll {
     /// The brokers whose answers are awaited.
     var asked: Set<BrokerID> = []
+    /// The newest metadata whose removed replicas were heard of, so that a list travels only once.
+    var removalsVersion: MetadataVersion = 0
     private var last: BrokerID?
 
     /// The next one of `brokers` that is not being asked; each has its turn.
@@ -28,11 +31,15 @@ extension Broker {
 
     /// Asks one other broker if that is due; once a second, and only on the first shard.
     func pollSettings() {
-        guard lacksControllers else { return }
+        guard lacksControllers else {
+            settingsPoll.removalsVersion = 0
+            return
+        }
         let brokers = metadata.cluster.brokers.map(\.id).filter { $0 != options.brokerID }
         guard let other = settingsPoll.next(of: brokers) else { return }
         settingsPoll.asked.insert(other)
-        call(other, GetSettingsVersionRequest()) { [weak self] answer in
+        let known = max(metadata.version, settingsPoll.removalsVersion)
+        call(other, GetSettingsVersionRequest(removalsVersion: known)) { [weak self] answer in
             guard let self else { return }
             settingsPoll.asked.remove(other)
             guard let answer, lacksControllers else { return }
@@ -41,6 +48,12 @@ extension Broker {
     }
 
     private func follow(_ answer: GetSettingsVersionResponse, of other: BrokerID) {
+        // Older metadata than these may have a history that was lost with the controllers.
+        if let removed = answer.removed, removed.version > metadata.version {
+            settingsPoll.removalsVersion = max(settingsPoll.removalsVersion, removed.version)
+            shard.stopReplicas(removed, toldBy: other)
+            others.tellAll { $0.shard.stopReplicas(removed, toldBy: other) }
+        }
         if let next = answer.nextGroupID, next > metadata.cluster.nextGroupID {
             handCoordinators(to: other, at: .now())
             others.tellAll { $0.handCoordinators(to: other, at: .now()) }

@@ -83,6 +83,19 @@ extension Shard {
         }
     }
 
+    /// Stops the replicas that the controllers will have deleted, as another broker knows.
+    ///
+    /// An only copy has no members to tell it, and would go on acknowledging records.
+    func stopReplicas(_ removed: RemovedReplicas, toldBy other: BrokerID) {
+        for replica in removed.replicas {
+            guard let identity = table.partition(of: replica.group)?.identity,
+                identity.node == replica.node, identity.topicID == replica.topicID
+            else { continue }
+            BrokerLogLines.wasRemoved(identity, toldBy: other.rawValue, logger)
+            makeIdle(identity)
+        }
+    }
+
     /// Stops a replica, and keeps its data until the controllers have them deleted.
     func makeIdle(_ identity: GroupIdentity) {
         idleReplicas.append(identity)
@@ -153,8 +166,9 @@ extension BrokerLogLines {
     static func wasRemoved(_ identity: GroupIdentity, toldBy broker: Int32, _ logger: Logger) {
         logger.notice(
             """
-            The copy of partition \(identity.topicName)-\(identity.partition) here was given up or \
-            moved away, as broker \(broker) knows: it is stopped until the controllers delete it
+            The copy of partition \(identity.topicName)-\(identity.partition) here was given up, \
+            moved away or belongs to a deleted topic, as broker \(broker) knows: it is stopped \
+            until the controllers delete it
             """,
             metadata: fields(identity.group, identity.topicName, identity.partition)
         )

@@ -8,8 +8,53 @@ public struct GetSettingsVersionRequest: InterBrokerRequest {
     /// The number before the frame.
     public static let type = InterBrokerRequestType.getSettingsVersion
 
-    /// Makes the request, which has no fields.
-    public init() {}
+    /// The version of the metadata up to which the sender knows which of its replicas are removed;
+    /// nil if it does not ask for them.
+    public var removalsVersion: MetadataVersion?
+
+    /// Makes a value from its fields.
+    public init(removalsVersion: MetadataVersion? = nil) { self.removalsVersion = removalsVersion }
+
+    private enum CodingKeys: String, CodingKey {
+        case removalsVersion = "removals_version"
+    }
+}
+
+/// The replicas of one broker that wait to be deleted, as another broker's metadata say.
+public struct RemovedReplicas: Codable, Equatable, Sendable {
+    /// A replica of a deleted topic, or one that was given up or moved away.
+    public struct Entry: Codable, Equatable, Sendable {
+        /// The group.
+        public var group: RaftGroupID
+        /// The replica.
+        public var node: NodeID
+        /// The group's topic: controllers on older data may give the group's id out again.
+        public var topicID: TopicID
+
+        /// Makes a value from its fields.
+        public init(group: RaftGroupID, node: NodeID, topicID: TopicID) {
+            self.group = group
+            self.node = node
+            self.topicID = topicID
+        }
+
+        private enum CodingKeys: String, CodingKey {
+            case group
+            case node
+            case topicID = "topic_id"
+        }
+    }
+
+    /// The version of those metadata.
+    public var version: MetadataVersion
+    /// In order of groups.
+    public var replicas: [Entry]
+
+    /// Makes a value from its fields.
+    public init(version: MetadataVersion, replicas: [Entry]) {
+        self.version = version
+        self.replicas = replicas
+    }
 }
 
 /// How new the settings of topics, groups and brokers are that a broker knows.
@@ -19,6 +64,8 @@ public struct GetSettingsVersionResponse: Codable, Equatable, Sendable {
     /// The id that the next new partition will get; nil unless the broker hears the controllers and
     /// they do not hear the one that asks.
     public var nextGroupID: RaftGroupID?
+    /// Replicas of the broker that asks; nil unless the metadata are newer than its request says.
+    public var removed: RemovedReplicas?
 
     /// Makes a value from its fields.
     public init(version: MetadataVersion) { self.version = version }
@@ -26,5 +73,6 @@ public struct GetSettingsVersionResponse: Codable, Equatable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case version
         case nextGroupID = "next_group_id"
+        case removed
     }
 }

@@ -94,7 +94,8 @@ import Testing
     @Test func `a broker offers itself only if the controllers hear it and not the other`() throws {
         defer { manual.close() }
         func offer(to sender: BrokerID) -> RaftGroupID? {
-            GetSettingsVersionHandler.answer(sender, by: broker).nextGroupID
+            let request = GetSettingsVersionRequest()
+            return GetSettingsVersionHandler.answer(request, of: sender, by: broker).nextGroupID
         }
         let epoch = try #require(broker.metadata.broker(2)).registrationEpoch
         broker.played.commit(.brokerOffline(BrokerRun(broker: 2, registrationEpoch: epoch)))
