@@ -22,6 +22,7 @@ private struct ShardParts: Sendable {
 
 // The log is opened, and what lives on the event loops is built: one after the other.
 extension BrokerDaemon {
+    /// Opens the logs, makes a broker on each event loop, connects them, and starts their groups.
     func open(_ state: BrokerStateFile) async throws -> Parts {
         let shards = RaftShard.all(shardMap)
         let (directories, logs) = try await openLogs(state, shards)
@@ -119,7 +120,7 @@ extension BrokerDaemon {
             limits: limits,
             clusterID: state.clusterID,
             manager: manager,
-            // The first one keeps the metadata, and gives them to the others.
+            // The first shard keeps the metadata, and gives them to the others.
             journal: shard.number == 0 ? journal(on: loop) : nil,
             controllers: controllers,
             brokers: brokerLink(state, on: loop),

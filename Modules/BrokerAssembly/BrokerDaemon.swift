@@ -184,7 +184,7 @@ public final class BrokerDaemon: Sendable {
         options.segmentBacklogBytesMax = max(4 << 20, options.segmentBacklogBytesMax / count)
     }
 
-    /// So long after its beginning a stop waits for the disks; the whole stop may take 25 seconds.
+    /// How long a stop waits for the disks, from its beginning; the whole stop may take 25 seconds.
     private static let closeTime = Duration.seconds(20)
 
     /// Stops the Raft groups and closes the data directories, as far as there is time for that.
@@ -230,7 +230,7 @@ public final class BrokerDaemon: Sendable {
         return PeerRequests(table + [RequestConfig(raftStream: streams)], checks: checks)
     }
 
-    /// Opens the listeners for Kafka clients.
+    /// Waits briefly to be admitted, begins the regular work, and opens the clients' listeners.
     public func serveClients() async throws {
         let parts = try recovered.get()
         try await waitForAdmission(parts.link, of: parts.broker)

@@ -168,6 +168,7 @@ extension RaftManager {
     }
 }
 
+// Reads from disk for a state machine's clients, such as fetches; they have no budget here.
 extension Replica {
     /// Reads whole batches from disk, from the one that holds `from` on and all before `below`.
     ///

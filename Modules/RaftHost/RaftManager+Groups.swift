@@ -36,7 +36,7 @@ extension RaftManager {
             for held in replayed.states { replica.save(held.state, after: held.row) }
             start(replica)
             scrubIfFilesAreMissing(replica.id)
-            // A process may have ended before it had done this.
+            // The last process may have ended before it had done this.
             forgetRecords(of: replica)
         } catch {
             if error.isShortage { throw .shortage("\(error)") }
@@ -152,7 +152,7 @@ extension RaftManager {
                     stateMachine.recover(row, bytes)
                     if row.index.rawValue % 100 == 0 { progress() }
                     last = row
-                    // The state behind this entry is not saved, or the replay would begin there.
+                    // This state was never saved: otherwise the replay would have begun here.
                     if row.flags.contains(.endsSegment)
                         || (ends.contains(row.index) && stateMachine.recoverSegmentEnd())
                     {

@@ -76,7 +76,8 @@ extension RaftManager: RaftMessageSink {
     /// Whether an append continues the very log that this replica holds.
     ///
     /// The same index and term with another chain is damage, which Raft itself cannot see: it
-    /// must never be answered by cutting the log.
+    /// must never be answered by cutting the log. Nothing is compared while the log may lag behind
+    /// the core (`isDirty`): the chain is a running hash, so a later append shows the difference.
     private func isSame(_ received: ReceivedMessage, as replica: Replica) -> Bool {
         let message = received.message
         guard message.type == .append, message.to == replica.nodeID,

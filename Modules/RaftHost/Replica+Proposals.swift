@@ -66,8 +66,9 @@ extension Replica {
         node.sendProposals()
     }
 
-    /// Answers like a proposal for a batch that is in the log already: once everything up to now is
-    /// as durable as is asked for.
+    /// Waits for a batch that is in the log already, and then answers as for a proposal.
+    ///
+    /// The answer comes when the whole log, as it is now, is as durable as `acknowledgement` asks.
     public func confirm(
         _ baseOffset: Offset,
         _ acknowledgement: Acknowledgement,

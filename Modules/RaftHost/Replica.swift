@@ -75,6 +75,7 @@ public final class Replica {
     /// The offset of the next proposal while this replica leads.
     var nextOffset: Offset = 0
     var snapshotIndex: LogIndex
+    /// Whether the manager will look at it at the end of this turn.
     var isDirty = false
     /// Whether entries came since the last tick: a rest would not last.
     var hasNewEntries = false
@@ -197,7 +198,7 @@ public final class Replica {
         core.wake(from: rest)
     }
 
-    /// Whether ticks have nothing to do here but what the core's do.
+    /// Whether it may rest: no tick has any work here, except in the core.
     var mayRest: Bool {
         !hasNewEntries && !isSuspect && !isStopped && ticksToCampaign < 0 && !retriesReads
             && copying.isEmpty && sentSnapshots.isEmpty && !isDamaged && !isBaseDamaged

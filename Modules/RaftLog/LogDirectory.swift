@@ -9,7 +9,7 @@ import Telemetry
 ///
 /// - Thread: any. Writes are carried out by the writer's executor, and reach their segments by the
 ///   segments' one; reads are carried out by those of the readers, and what can wait by the
-///   housekeeper's. Completions are called there, and hop to where they belong themselves.
+///   housekeeper's. Completions are called on these threads, not on an event loop.
 /// - Invariant: what a completion reports as written survives a loss of power.
 public final class LogDirectory: Sendable {
     /// The directory's identity, drawn when it was empty.
@@ -35,7 +35,7 @@ public final class LogDirectory: Sendable {
     /// How far the write-ahead log had come when it was opened, as a number that goes back only if
     /// damage has cost its end.
     ///
-    /// An older copy that lacks anything has a lower one than ``framesWritten`` was.
+    /// In an older copy that lacks anything, it is below the last ``framesWritten``.
     public let framesFound: UInt64
     let writer: LogWriter
     let refusedReads: RefusedReads
@@ -258,8 +258,8 @@ public final class LogDirectory: Sendable {
         writer.put(WriteItem(change: .writes(writes), completion: { _ in }), canWait: true)
     }
 
-    /// Writes what has waited for company, and says on the disk where the log ends; to be called at
-    /// the tick after something was submitted.
+    /// Writes what `submitLater` has left waiting, and marks the log's end on the disk; to be
+    /// called at the tick after something was submitted.
     public func settle() {
         writer.step { (writer) throws(DiskError) in writer.settle() }
     }
@@ -290,7 +290,7 @@ public final class LogDirectory: Sendable {
 
     /// Forgets all writes that wait; whoever asked for them hears nothing.
     ///
-    /// What waits for an answer would hold whatever the answer would reach, and be held by it.
+    /// Otherwise their completions and this directory would keep each other alive.
     /// - Thread: one on which nothing of this directory runs any more; its process has died.
     package func abandon() { writer.abandon() }
 }
@@ -433,7 +433,7 @@ extension LogDirectory {
         }
         let (path, files, writer) = (path, files, writer)
         let directory = store.directory
-        // Not from its file: if that is damaged, the next start will say so, and no group suffers.
+        // The cluster is taken from memory: a damaged `directory_id` must not cost a snapshot.
         let cluster = adopted.withLock { $0 } ?? ClusterID(.zero)
         let body = {
             @Sendable (reader: SegmentReader) throws(RaftLogError) -> (SnapshotMark, Snapshot) in

@@ -131,7 +131,7 @@ extension LogWriter {
 
     /// Gives a file a frame although the next entry is longer than the file.
     ///
-    /// One without any would end the log. The group's term and vote are what they are.
+    /// A file without frames would end the log. The frame only repeats a group's term and vote.
     private func addFiller() {
         guard case .writes(let writes) = backlog[cursor.item].change,
             let store = store(of: writes[cursor.write].group)
@@ -150,10 +150,10 @@ extension LogWriter {
         }
     }
 
-    /// Says in the idle moment that the last frame was durable: an empty frame behind it, unsynced.
+    /// Writes the seal, without a sync: an empty frame that shows that the last one was durable.
     ///
     /// Without it, damage to the last frame would look like a write that was torn by a crash. It is
-    /// written twice: where it cannot be read, the copy says that it was no frame that stood there.
+    /// written twice: if the first cannot be read, the copy shows that no real frame stood there.
     func seal() throws(DiskError) {
         guard !hasSeal, let file = current, nextFrame > 0 else { return }
         let left = Int(file.bytes - position)
@@ -246,8 +246,8 @@ extension LogWriter {
     /// Whether the files that are full are worth a checkpoint.
     ///
     /// It syncs every file of a segment that was written to, however little that was. Where many
-    /// groups write a little each, more of the log has to make up for that: up to a quarter of what
-    /// it may have.
+    /// groups write a little each, it is so costly that it waits for more full files: at most for a
+    /// quarter of `walFilesMax`.
     private var isCheckpointDue: Bool {
         let dirtyFileCount = segmentBacklog.withLock { $0.dirtyFileCount }
         return wal.full.count
@@ -357,7 +357,7 @@ extension LogWriter {
         cursor.entry += part.entries.count
         if !part.records.isEmpty || !part.entries.isEmpty { framed.append(part) }
         guard cursor.entry == write.entries.count else { return false }
-        // What they commit counts now that the last of them are here.
+        // The write's commit index may be stored now, since its last entries are in this frame.
         if let hardState = write.hardState, commitsItself(write) || isKnown(hardState, store) {
             postpone(hardState, of: store)
         }

@@ -36,7 +36,7 @@ extension WALScanner {
 extension WALScanner.File {
     /// Bytes of the file; nil where the disk cannot give them back, asked twice.
     ///
-    /// A medium that fails there says nothing of the rest of the log.
+    /// That is no error: the rest of the log may be readable.
     mutating func read(_ count: Int, at position: UInt64) throws(RaftLogError) -> [UInt8]? {
         for _ in 1...2 {
             do throws(DiskError) { return try file.read(count, at: position) } catch {
@@ -55,10 +55,11 @@ extension WALScanner.File {
             try WALFormat.fileSequence(in: block, id, path: file.path)
         }
         if let known {
-            // A header that the disk has lost is an earlier life's; the first frame is not.
+            // If the disk has lost the write of the header, that is still the one from the file's
+            // former use. Then the first frame has the newer number.
             return max(known, try probe(first, id) ?? 0)
         }
-        // Nor is the first frame that verifies, if the disk has lost what stood before it.
+        // Without a header all blocks are tried: any frame may be left from a former use.
         var newest: UInt64 = 0
         for position in stride(from: first, to: bytes, by: WALFormat.blockBytes) {
             newest = max(newest, try probe(position, id) ?? 0)

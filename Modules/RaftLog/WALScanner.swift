@@ -4,9 +4,9 @@ import Raft
 
 /// How the reading of a write-ahead log ended.
 enum WALEnd: Equatable, Sendable {
-    /// After a whole frame, or after the last one if that looks torn.
+    /// Behind the last whole frame; a torn one may begin there.
     case tail(WALPosition)
-    /// Where the disk cannot give back whether there was another frame.
+    /// Where the disk refuses to read, so that nobody knows whether another frame follows.
     case unreadable(WALPosition)
     /// Where a file is cut short or missing, as no crash leaves it.
     case lost(WALPosition)
@@ -29,7 +29,7 @@ struct ScannedFrame {
     var damagedRecords: Set<Int> = []
     /// Where the groups of the frame before this one stood after it; nil if that is not known.
     var repeats: [(group: RaftGroupID, record: WALRecord)]?
-    /// Whether it had more to say of that frame than can be read.
+    /// Whether it has such repeats, but they are damaged or cannot be read.
     var hasWrongRepeats: Bool { header.repeatCount > 0 && repeats == nil }
     /// How many frames are missing before this one.
     var missing: UInt64 = 0
@@ -113,13 +113,13 @@ struct WALScanner {
     /// Moves on behind a frame, unless it is the torn end.
     private mutating func take(_ frame: ScannedFrame) throws(RaftLogError) -> ScannedFrame? {
         if !frame.damagedRecords.isEmpty || frame.hasWrongRepeats {
-            // What was written in part can be read; a sector that cannot was no torn write.
+            // A torn write can still be read. So a sector that cannot be read is damage.
             let later = try findLater()
             if later == nil, !frame.isUnreadable {
                 hasTornEnd = true
                 end = .tail(place)
                 guard frame.missing > 0 else { return nil }
-                // What it says of the frame before it counts all the same.
+                // Its repeats still count: they tell what the missing frame before it held.
                 var rest = frame
                 (rest.records, rest.damagedRecords) = ([], [])
                 return rest
@@ -147,7 +147,8 @@ struct WALScanner {
 
     /// The first frame with a higher number that verifies: then the one at the place was durable.
     ///
-    /// A frame of the same number proves nothing: it is a seal, or the torn frame itself.
+    /// A frame of the same number proves nothing: it is a seal (the empty frame behind the last
+    /// one), or the torn frame itself.
     private mutating func findLater() throws(RaftLogError) -> WALPosition? {
         leftovers = []
         for number in files.indices where files[number].sequence >= place.file {

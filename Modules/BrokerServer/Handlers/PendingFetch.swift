@@ -338,7 +338,7 @@ extension PendingFetch {
         }
     }
 
-    /// Sends the client to the new leader; otherwise it would wait here until it times out.
+    /// Sends the client to the new leader while the disk is stuck; see `Shard.leaveStuckReaders`.
     private func abandonRead(_ place: Int) {
         hasAbandonedRead = true
         items[place].error = .notLeaderOrFollower

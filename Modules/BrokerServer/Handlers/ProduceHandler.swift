@@ -117,7 +117,7 @@ private struct PartitionProduce {
     func begin(in topic: HostedTopic?, _ topicPart: Int) {
         let number = produces.partitionNumber(of: part)
         let partition = topic?.partition(number)
-        // The name is looked up only where it is needed.
+        // The name is an autoclosure: a broker with one shard never copies it.
         if let group = broker.groupElsewhere(
             produces.topicName(of: topicPart),
             number,
@@ -187,7 +187,7 @@ private struct PartitionProduce {
             batch.rules.checksRecords = true
         }
         if batch.rules.delays != nil || batch.rules.limitsTimes {
-            // The time is read second: one from before the end of the wait may be wrong.
+            // In this order: a time from before the clocks were compared may be wrong.
             batch.rules.delays?.knowsTime = !(hearsRefusals && broker.shard.awaitsClusterTime)
             batch.now = broker.shard.delays.now()
         }

@@ -72,7 +72,7 @@ extension Partition {
                 isOldest: recentRejections.isOldest(producer)
             ) {
             case .accept where producer.kind == .transactional && !isConfirmed:
-                // Rights were checked only for the transactional id: the producer must be its own.
+                // Rights were checked only for the transactional id: it must own the producer id.
                 guard let owner = confirmations.transactionalID(of: producer.producerID) else {
                     return confirm(batch, producer, acknowledgement, ticket)
                 }
@@ -158,11 +158,12 @@ extension Partition {
             produces.end(ticket, .failed(.unknownProducerID))
         case .outOfOrder where recentRejections.contains(producer.producerID):
             produces.end(ticket, .failed(.notEnoughReplicas))
-        // After error 45 librdkafka would keep this batch for a retry. But its transaction has
-        // failed, so it sends nothing, and its commit waits until the transaction's time is over.
+        // After `outOfOrderSequenceNumber` librdkafka would keep this batch for a retry. But its
+        // transaction has failed, so it sends nothing, and its commit waits until it times out.
         case .outOfOrder where lateBatches.followsReuse(producer):
             produces.end(ticket, .failed(.unknownProducerID))
-        // A transaction is only aborted after error 45; without one, records could be doubled.
+        // After that error a transaction is just aborted. But a producer without one may write
+        // records twice, so it gets another try.
         case .outOfOrder
         where producer.kind == .plain && recentRejections.mayBeElsewhere(producer.producerID):
             produces.end(ticket, .failed(.notEnoughReplicas))

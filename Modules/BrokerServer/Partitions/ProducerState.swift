@@ -55,7 +55,9 @@ public struct ProducerBatch: Equatable, Sendable {
 
 /// What a partition knows of its idempotent producers, from its log.
 ///
-/// Replicas differ only in which producers they have forgotten; none with an open transaction.
+/// Replicas differ only in which producers they have forgotten. None forgets a producer that has
+/// a transaction open.
+///
 /// Kept in two layers: what is committed, and an overlay of batches that were proposed or appended
 /// and may still be cut off. Checks see both; a truncation removes only from the overlay.
 /// Transactions begin and end with the batches and markers of their producers.

@@ -103,13 +103,13 @@ final class Shard {
     /// Whether the metadata here have been as new as the controllers' since the start, and since
     /// another broker last knew newer settings.
     var hasCaughtUp = false
-    /// Only voters out of a backup that do not lead yet.
+    /// The copies out of a backup that were their group's only voter, and do not lead yet.
     var restoredCopies: [RaftGroupID: RestoredCopy] = [:]
     var preferredLeaders = PreferredLeaders()
-    /// By the paths of the data directories; only the first shard has any.
+    /// Find reads and writes that hang, by data directory; only the first shard has any.
     var readerWatches: [String: HangWatch] = [:]
     var writerWatches: [String: HangWatch] = [:]
-    /// By the same paths; each shard has its own, since it acts for its own partitions.
+    /// Find a read that is stuck; each shard has its own, since it acts for its own partitions.
     var stuckReaders: [String: StuckWatch] = [:]
     var transactionWatch = TransactionWatch()
     var topicActivity = TopicActivity()

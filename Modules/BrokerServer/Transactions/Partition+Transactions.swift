@@ -121,7 +121,7 @@ extension Partition {
             let known = producers.standing(of: producerID)
         {
             if epoch < known.epoch { return enter(.invalidProducerEpoch) }
-            // Rights were checked only for the transactional id: the producer must be its own.
+            // Rights were checked only for the transactional id: it must own the producer id.
             if known.isOpen, epoch == known.epoch,
                 let owner = confirmations.transactionalID(of: producerID)
             {

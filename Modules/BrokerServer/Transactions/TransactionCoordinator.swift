@@ -20,7 +20,7 @@ final class TransactionCoordinator {
     private let committed: CounterMetric
     private let aborted: CounterMetric
     private var partitions: [PartitionID: TransactionsPartition] = [:]
-    /// After searches that have cost as much as to sort so many ids, a tick begins no other.
+    /// The work that the searches of one tick may do, counted in ids that are sorted.
     static let sortedPerTick = 50_000
 
     init(

@@ -70,7 +70,7 @@ final class TransactionsPartition {
         var trustedSince: NIODeadline?
         var requester: Requester?
 
-        /// Whether a broker asks for a partition; the questions of other producers wait with it.
+        /// Whether a partition's leader asks, in a call that may be about many producers.
         var isQuestion: Bool {
             switch request {
             case .add, .verify: trustedSince == nil
