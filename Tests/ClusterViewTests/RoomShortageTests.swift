@@ -48,6 +48,15 @@ import Testing
         #expect(shortages(moving: 2, to: [large, used]).count == 1)
     }
 
+    @Test func `a later round is not judged where copies leave meanwhile`() {
+        let first = PlannedMove(partition: PartitionName("t", 0), replicas: [1], target: [2])
+        let back = PlannedMove(partition: PartitionName("t", 1), replicas: [2], target: [1])
+        let new = PlannedMove(partition: PartitionName("t", 2), replicas: [2], target: [4])
+        let moves: [PlannedMove] = [first, back, new]
+        #expect(RoomShortage.foreseeable(moves, atOnce: 1) == [first, new])
+        #expect(RoomShortage.foreseeable(moves, atOnce: 10) == moves)
+    }
+
     @Test func `what is not told fits, and no size is too large to add`() {
         let unknown = directory("/a", free: nil, copies: 0)
         #expect(shortages(moving: 2, to: [unknown]).isEmpty)

@@ -123,7 +123,8 @@ struct Balance: ToolCommand {
             .filter { $0.condition?.isFull == true && takers.contains($0.id) }.map(\.id)
         let advice = "Make room there first, or choose the moves with martlet cluster reassign."
         guard !full.isEmpty else {
-            return try await Plan.requireFit(moves, in: cluster, advice: advice, client)
+            let judged = RoomShortage.foreseeable(moves, atOnce: Int(roundMax))
+            return try await Plan.requireFit(judged, in: cluster, advice: advice, client)
         }
         throw ToolFailure(
             .refused,

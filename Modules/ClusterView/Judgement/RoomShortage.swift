@@ -53,6 +53,18 @@ public struct RoomShortage: Equatable, Sendable {
         return found
     }
 
+    /// The moves of a plan that must fit into the room that is free now.
+    ///
+    /// A move of a later round may get the room of copies that have left its broker by then.
+    /// - Parameter count: how many moves the first round has.
+    public static func foreseeable(_ moves: [PlannedMove], atOnce count: Int) -> [PlannedMove] {
+        let giving = Set<Int32>(moves.flatMap { $0.removing })
+        let later: [PlannedMove] = moves.dropFirst(count).filter { move in
+            giving.isDisjoint(with: move.adding)
+        }
+        return Array(moves.prefix(count)) + later
+    }
+
     /// New copies are filled from the leader's; others may be behind, or not yet compacted.
     static func sizesAtLeaders(
         in cluster: ClusterDescription,
