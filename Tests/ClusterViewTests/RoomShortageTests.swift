@@ -33,14 +33,28 @@ import Testing
     @Test func `copies that fit one by one are counted together`() {
         let disk = directory("/a", free: 1_000, copies: 0)
         #expect(shortages(moving: 1, to: [disk]).isEmpty)
-        let expected = "t-0, t-1 need 1.2 KiB, but /a on broker 4 has 1000 B free"
+        let expected = """
+            t-0, t-1 need 1.2 KiB plus 600 B for the write-ahead log, but /a on broker 4 has \
+            1000 B free
+            """
         #expect(shortages(moving: 2, to: [disk]) == [expected])
+    }
+
+    @Test func `room is left for the write-ahead log, up to its usual limit`() {
+        let small = directory("/a", free: 230 << 20, copies: 0)
+        #expect(shortages(moving: 1, to: [small], size: 200 << 20).count == 1)
+        #expect(shortages(moving: 1, to: [small], size: 150 << 20).isEmpty)
+        let large = directory("/a", free: 101 << 30, copies: 0)
+        #expect(shortages(moving: 1, to: [large], size: 100 << 30).isEmpty)
     }
 
     @Test func `the directory with the fewest copies counts, unless it is full`() {
         let large = directory("/large", free: 9_000, copies: 1)
         let empty = directory("/small", free: 100, copies: 0)
-        let expected = "t-0 needs 600 B, but /small on broker 4 has 100 B free"
+        let expected = """
+            t-0 needs 600 B plus 300 B for the write-ahead log, but /small on broker 4 has 100 B \
+            free (/large has room, but is not chosen)
+            """
         #expect(shortages(moving: 1, to: [large, empty]) == [expected])
         #expect(shortages(moving: 1, to: [large, empty], full: ["/small"]).isEmpty)
         let used = directory("/small", free: 100, copies: 1)

@@ -253,7 +253,11 @@ enum Plan {
         let shortages = await RoomShortage.find(for: moves, in: cluster, client)
         guard !shortages.isEmpty else { return }
         let list: String = shortages.map { $0.what }.joined(separator: "; ")
-        throw ToolFailure(.refused, "new copies would not fit: \(printable(list))", advice: advice)
+        throw ToolFailure(
+            .refused,
+            "new copies would not fit: \(printable(list))",
+            advice: RoomShortage.advice(advice, for: shortages)
+        )
     }
 
     /// Orders moves and waits for their end; gives those that failed, and why.

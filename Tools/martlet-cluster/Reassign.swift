@@ -20,7 +20,8 @@ struct Reassign: ToolCommand {
             has one. Fewer copies than before are made only after a question, or with --yes. \
             A copy that stays alone is first read to its end, so that the others can repair it. \
             If a move stands still, the command says why, or where to look, and goes on waiting. \
-            Nothing is moved if new copies are larger than the free room of their disks.
+            Nothing is moved if new copies, with a margin for the write-ahead log, are larger \
+            than the free room of their disks.
             """
     )
 

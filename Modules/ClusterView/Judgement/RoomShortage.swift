@@ -12,16 +12,38 @@ public struct RoomShortage: Equatable, Sendable {
     var partitions: [PartitionName] = []
     /// Their size together.
     var bytes: Int64 = 0
+    /// Another directory of the broker that has room for them, if there is one.
+    var roomyPath: String?
 
-    /// `t-0 needs 80 MiB, but /data on broker 4 has 20 MiB free`.
+    /// `t-0 needs 80 MiB plus 40 MiB for the write-ahead log, but /data on broker 4 has ...`.
     public var what: String {
         let names: String = partitions.prefix(3).map { "\($0)" }.joined(separator: ", ")
         let more: String = partitions.count > 3 ? " and \(partitions.count - 3) more" : ""
         let verb: String = partitions.count == 1 ? "needs" : "need"
+        let margin: String = Words.bytes(Int(Self.margin(for: bytes)))
+        let other: String = roomyPath.map { " (\($0) has room, but is not chosen)" } ?? ""
         return """
-            \(names)\(more) \(verb) \(Words.bytes(Int(bytes))), but \(path) on broker \(broker) \
-            has \(Words.bytes(Int(freeBytes))) free
+            \(names)\(more) \(verb) \(Words.bytes(Int(bytes))) plus \(margin) for the write-ahead \
+            log, but \(path) on broker \(broker) has \(Words.bytes(Int(freeBytes))) free\(other)
             """
+    }
+
+    /// Adds to an advice how a broker's other disk is reached, if one has room.
+    public static func advice(_ general: String, for shortages: [RoomShortage]) -> String {
+        guard shortages.contains(where: { $0.roomyPath != nil }) else { return general }
+        return """
+            \(general) A broker's directory with the fewest copies gets the next one: to reach \
+            the other disk, first reassign small partitions to that broker, one at a time.
+            """
+    }
+
+    /// What the write-ahead log is taken to grow by while copies of this size are filled.
+    ///
+    /// It is a guess: brokers tell neither the log's size nor its limit, which is 1 GiB by default.
+    private static func margin(for bytes: Int64) -> Int64 { min(bytes / 2, 1 << 30) }
+
+    private static func fits(_ bytes: Int64, into freeBytes: Int64?) -> Bool {
+        sum(bytes, margin(for: bytes)) <= (freeBytes ?? Int64.max)
     }
 
     /// Asks the brokers whether the new copies of moves fit; what is not told counts as fitting.
@@ -45,7 +67,7 @@ public struct RoomShortage: Equatable, Sendable {
             let bytes: Int64 = coming.reduce(0) { sum($0, sizes[$1] ?? 0) }
             let own: [DirectoryDescription] = told.filter { $0.broker == broker.id }
             // The list of all copies is long, and is needed only if the disk makes a difference.
-            guard own.contains(where: { ($0.freeBytes ?? bytes) < bytes }) else { continue }
+            guard own.contains(where: { !fits(bytes, into: $0.freeBytes) }) else { continue }
             let directories = await client.directories(on: [broker])
             let full: [String] = broker.condition?.fullDirectories ?? []
             found += place(coming, sizes: sizes, in: directories, full: full)
@@ -110,7 +132,15 @@ public struct RoomShortage: Equatable, Sendable {
             loads[chosen].partitions.append(name)
             loads[chosen].bytes = sum(loads[chosen].bytes, sizes[name] ?? 0)
         }
-        return loads.filter { $0.bytes > $0.freeBytes }
+        var found: [RoomShortage] = []
+        for var load in loads where !fits(load.bytes, into: load.freeBytes) {
+            let bytes: Int64 = load.bytes
+            // What the other directory gets of these moves has to fit there, too.
+            let other = loads.first { fits(sum($0.bytes, bytes), into: $0.freeBytes) }
+            load.roomyPath = other?.path
+            found.append(load)
+        }
+        return found
     }
 
     /// Adds a size that a broker has told, which may be any number.
