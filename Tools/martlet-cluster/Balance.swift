@@ -16,7 +16,9 @@ struct Balance: ToolCommand {
             partitions that are still getting copies; with --json, away_brokers and copying tell \
             of them. --json needs --dry-run. The tool plans again after every ten moves. If \
             moves that it has shown are dropped then, because a broker has gone away or \
-            somebody else moves their partitions, it ends with status 1.
+            somebody else moves their partitions, it ends with status 1. A broker whose disks \
+            are full, or too small for its share, gets no copies: the other moves are made, and \
+            the tool ends with status 1, as does a dry run; --json lists these moves as blocked.
             """
     )
 
@@ -39,34 +41,47 @@ struct Balance: ToolCommand {
             // Asked before the plan: a move that ends in between may have been left out of it.
             var isCopying = try await Self.isCopying(client)
             let awayBefore: [Int32] = isDryRun ? [] : await Self.awayBrokers(client)
-            let plan = try await client.plan(.copies)
+            let whole = try await client.plan(.copies)
+            var crowded = CrowdedBrokers()
+            try await crowded.judge(whole.moves, atOnce: Int(Self.roundMax), client)
+            let plan: BalanceDescription = Self.reduced(whole, by: crowded)
             if isDryRun, output.isJSON(cluster) {
                 var json = PlanJSON(plan)
                 (json.awayBrokers, json.copying) = (await Self.awayBrokers(client), isCopying)
-                return try Terminal.put(json: json)
+                try Terminal.put(json: json)
+                return try Self.requireRoom(for: whole.moves, crowded)
             }
-            guard plan.moveCount > 0 else { return await Self.printEnd(isCopying, client) }
+            guard whole.moveCount > 0 else { return await Self.printEnd(isCopying, client) }
             await Plan.show(plan, client)
             guard !isDryRun else {
                 for line in await Self.leftOut(isCopying, client) { print(line) }
-                return try await Self.requireRoom(for: plan.moves, client)
+                return try Self.requireRoom(for: whole.moves, crowded)
             }
             // Every round makes a new plan: the cluster may have changed, and the moves that are
             // over count as load.
             var stuck: Set<PartitionName> = []
             var made: [PartitionName: [Int32]] = [:]
+            var planned: [PlannedMove] = []
             while true {
                 isCopying = try await Self.isCopying(client)
-                let next = try await client.plan(.copies, movesMax: Self.roundMax)
-                let moves = next.moves.filter { !stuck.contains($0.partition) }
+                // Moves that are left out stay in every plan, and would fill a short one.
+                let isShort: Bool = crowded.isEmpty
+                let movesMax: Int32 = isShort ? Self.roundMax : 1_000
+                planned = try await client.plan(.copies, movesMax: movesMax).moves
+                var moves: [PlannedMove] = planned.filter { !stuck.contains($0.partition) }
+                // Such plans never come true, and so could move a partition to and fro.
+                if !isShort { moves = moves.filter { made[$0.partition] == nil } }
+                try await crowded.judge(moves, atOnce: Int(Self.roundMax), client)
+                if isShort, !crowded.isEmpty { continue }
+                if !isShort { moves = Array(crowded.allowed(moves).prefix(Int(Self.roundMax))) }
                 guard !moves.isEmpty else { break }
-                try await Self.requireRoom(for: moves, client)
                 for failure in try await Plan.carryOut(moves, client) {
                     Terminal.say("martlet cluster: \(failure.error)")
                     stuck.insert(failure.partition)
                 }
                 for move in moves { made[move.partition] = move.target }
             }
+            try Self.requireRoom(for: planned, crowded)
             guard stuck.isEmpty else {
                 throw ToolFailure(
                     .refused,
@@ -112,24 +127,36 @@ struct Balance: ToolCommand {
         )
     }
 
-    /// An even plan counts only copies, and a partition may stop on a full disk.
-    private static func requireRoom(for moves: [PlannedMove], _ client: ClusterClient) async throws
-    {
-        let takers = Set(moves.flatMap(\.adding))
-        guard !takers.isEmpty else { return }
-        let topics: [String] = Set(moves.map(\.partition.topic)).sorted()
-        let cluster = try await client.survey(topics: topics)
-        let full = cluster.brokers
-            .filter { $0.condition?.isFull == true && takers.contains($0.id) }.map(\.id)
-        let advice = "Make room there first, or choose the moves with martlet cluster reassign."
-        guard !full.isEmpty else {
-            let judged = RoomShortage.foreseeable(moves, atOnce: Int(roundMax))
-            return try await Plan.requireFit(judged, in: cluster, advice: advice, client)
+    /// The plan as it is carried out: moves to brokers without room count as blocked.
+    private static func reduced(
+        _ whole: BalanceDescription,
+        by crowded: CrowdedBrokers
+    ) -> BalanceDescription {
+        var plan: BalanceDescription = whole
+        plan.moves = crowded.allowed(whole.moves)
+        plan.moveCount -= whole.moves.count - plan.moves.count
+        for move in whole.moves {
+            guard let reason = crowded.reason(against: move) else { continue }
+            plan.blocked.append((partition: move.partition, reason: reason))
+            plan.blockedCount += 1
         }
+        return plan
+    }
+
+    /// Fails if brokers are left out for lack of room, and names the moves to them.
+    private static func requireRoom(for moves: [PlannedMove], _ crowded: CrowdedBrokers) throws {
+        guard !crowded.isEmpty else { return }
+        let left: [PlannedMove] = moves.filter { crowded.reason(against: $0) != nil }
+        let names: String = Decommission.some(of: left.map { "\($0.partition)" })
+        if !left.isEmpty { Terminal.say(printable("  \(names): left out for lack of room")) }
+        let advice = """
+            A broker without room for its share gets no copies. Make room there and run this \
+            again, or choose its copies with martlet cluster reassign.
+            """
         throw ToolFailure(
             .refused,
-            "copies would move to the full disk of broker \(Words.list(full))",
-            advice: advice
+            printable(crowded.what),
+            advice: RoomShortage.advice(advice, for: crowded.shortages)
         )
     }
 

@@ -225,7 +225,7 @@ struct Decommission: ToolCommand {
     /// How many partitions are named for each reason.
     private static let namesMax = 5
 
-    private static func some(of names: [String]) -> String {
+    static func some(of names: [String]) -> String {
         let more = names.count - namesMax
         let first = names.prefix(namesMax).joined(separator: ", ")
         return more > 0 ? "\(first) and \(more) more" : first

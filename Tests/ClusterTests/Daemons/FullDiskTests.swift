@@ -91,6 +91,9 @@ extension ClusterTests {
                     let balance = try await ask("balance")
                     #expect(!balance.isSuccess)
                     #expect(balance.errors.contains("to the full disk"), "\(balance.report)")
+                    let json = try await ask("balance", "--dry-run", "--json")
+                    #expect(!json.isSuccess)
+                    #expect(json.output.contains("has a full disk"), "\(json.report)")
                 }
             }
         }
