@@ -218,6 +218,8 @@ struct PlanJSON: Encodable {
     var awayBrokers: [Int32]?
     /// Only of a balance: whether it leaves out partitions that are still getting copies.
     var copying: Bool?
+    /// Only of a decommission: a sentence for each disk that its moves would overfill.
+    var shortages: [String]?
 
     init(_ plan: BalanceDescription) {
         moves = plan.moves.map {

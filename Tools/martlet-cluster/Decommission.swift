@@ -17,7 +17,8 @@ struct Decommission: ToolCommand {
             stops nothing, and the same command shows how far it is. When the broker is empty, \
             the cluster removes it, and brokerd ends there. --cancel lets the broker stay, or come \
             back when it is started again; its copies come back with martlet cluster balance. \
-            --json needs --dry-run.
+            If copies would not fit the disks that they go to, the command warns and goes on, and \
+            a dry run ends with status 1. --json needs --dry-run.
             """
     )
 
@@ -56,20 +57,58 @@ struct Decommission: ToolCommand {
                 )
             }
             if isDryRun { return try await show(try await client.plan(.broker(id)), client) }
+            // Asked first: later plans leave out the moves that have begun.
+            if let plan = try? await client.plan(.broker(id)),
+                let lack = lackOfRoom(await shortages(in: plan, client))
+            {
+                // It may be urgent, and what fits should not wait for the rest.
+                Terminal.say("martlet cluster: warning: \(lack.message)")
+                if let advice = lack.advice { Terminal.say("  \(advice)") }
+            }
             try await follow(try await client.decommission(id), client)
         }
     }
 
     private func show(_ plan: BalanceDescription, _ client: ClusterClient) async throws {
+        let found: [RoomShortage] = await shortages(in: plan, client)
         if output.isJSON(cluster) {
-            try Terminal.put(json: PlanJSON(plan))
+            var json = PlanJSON(plan)
+            json.shortages = found.map { $0.what }
+            try Terminal.put(json: json)
         } else if plan.moveCount > 0 {
             await Plan.show(plan, client)
         } else if plan.blockedCount == 0 {
             print(state(plan))
         }
         if let stalled = await stalledMoves(client) { Terminal.say(stalled) }
+        if let lack = lackOfRoom(found) {
+            guard plan.blockedCount > 0 else { throw lack }
+            Terminal.say("martlet cluster: \(lack.message)")
+        }
         guard plan.blockedCount == 0 else { throw failure(plan) }
+    }
+
+    /// The disks that the plan would overfill; none where the brokers do not tell.
+    private func shortages(
+        in plan: BalanceDescription,
+        _ client: ClusterClient
+    ) async -> [RoomShortage] {
+        let topics: [String] = Set<String>(plan.moves.map { $0.partition.topic }).sorted()
+        guard !topics.isEmpty, let survey = try? await client.survey(topics: topics) else {
+            return []
+        }
+        return await RoomShortage.find(for: plan.moves, in: survey, client)
+    }
+
+    private func lackOfRoom(_ shortages: [RoomShortage]) -> ToolFailure? {
+        guard !shortages.isEmpty else { return nil }
+        let list: String = shortages.map { $0.what }.joined(separator: "; ")
+        let advice = """
+            A decommission goes on all the same: it may fill that disk, and then waits. Make room \
+            there, or send these copies elsewhere, before or meanwhile: martlet cluster reassign \
+            NAME/N --to BROKERS
+            """
+        return ToolFailure(.refused, "new copies would not fit: \(printable(list))", advice: advice)
     }
 
     /// Names the moves of this broker's partitions that wait for brokers, leaders or room, if any.

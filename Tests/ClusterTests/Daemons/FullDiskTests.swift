@@ -111,6 +111,9 @@ extension ClusterTests {
                     let move = try await cluster.attempt("cluster", words)
                     #expect(!move.isSuccess)
                     #expect(move.errors.contains("would not fit: logs-0 needs"), "\(move.report)")
+                    let plan = try await cluster.attempt("cluster", "decommission 1 --dry-run")
+                    #expect(!plan.isSuccess)
+                    #expect(plan.errors.contains("would not fit: logs-0 needs"), "\(plan.report)")
                 }
             }
         }
