@@ -53,6 +53,13 @@ import Testing
         #expect(!warns(report("aabc", on: [1, 2, 9])))
     }
 
+    @Test func `more copies are advised beside those that are there`() {
+        let beside = Finding.all(report("aaaaaaa", on: [1, 7])).last?.advice
+        #expect(beside == "martlet cluster reassign t --to 1,2,7")
+        let spread = Finding.all(report("aabbcc", on: [1, 6])).last?.advice
+        #expect(spread == "martlet cluster reassign t --to 1,3,6")
+    }
+
     @Test(arguments: [("aabbcc", "1,3,5"), ("aaab", "1,2,4"), ("aaaa", "1,2,3")])
     func `more copies are advised in different racks`(racks: String, target: String) {
         let advice = Finding.all(report(racks, on: [1])).last?.advice

@@ -56,6 +56,20 @@ extension Finding {
             && places.contains { rack in places.count { $0 == rack } > spare }
     }
 
+    /// The brokers for three copies of a topic: those that hold most of it, as far as racks allow.
+    static func places(for topic: TopicDescription, among takers: [BrokerDescription]) -> [Int32] {
+        var held: [Int32: Int] = [:]
+        for partition in topic.partitions {
+            for id in partition.replicas { held[id, default: 0] += 1 }
+        }
+        let ranked: [BrokerDescription] = takers.sorted { one, other in
+            let first: Int = held[one.id] ?? 0
+            let second: Int = held[other.id] ?? 0
+            return first == second ? one.id < other.id : first > second
+        }
+        return spreadOverRacks(ranked).prefix(ClusterReport.usualCopies).sorted()
+    }
+
     /// The numbers of brokers: first one of each rack, then the others.
     static func spreadOverRacks(_ brokers: [BrokerDescription]) -> [Int32] {
         var seen: Set<String?> = []

@@ -431,15 +431,14 @@ public struct Finding: Encodable, Equatable, Sendable {
     private static func thin(_ report: ClusterReport) -> [Finding] {
         let takers = report.cluster.brokers
             .filter { !report.leavingBrokers.contains($0.id) && $0.condition?.isFull != true }
-        let brokers = spreadOverRacks(takers).prefix(ClusterReport.usualCopies).sorted()
-        let areEnough = brokers.count == ClusterReport.usualCopies
+        let areEnough = takers.count >= ClusterReport.usualCopies
         let first = areEnough ? "" : "When three brokers stay and have room: "
-        let target = areEnough ? Words.list(brokers) : "BROKERS"
         let leaderless = Set(report.leaderless.map(\.topic))
         // A copy that is only filled again where it was may be listed until it gets another one.
         let moves = report.moves.filter { !$0.adding.isEmpty || !$0.removing.isEmpty }
         let moving = Set(moves.map(\.partition.topic))
         return report.thinTopics.map { topic in
+            let target = areEnough ? Words.list(places(for: topic, among: takers)) : "BROKERS"
             let copies = report.copies(of: topic)
             let risk =
                 copies == 1
