@@ -65,6 +65,9 @@ struct PolledLeaders: Sendable {
 
     func digest(of broker: BrokerID) -> String? { lists[broker]?.digest }
 
+    /// Whether a broker has answered when it was last asked.
+    func answers(_ broker: BrokerID) -> Bool { lists[broker] != nil }
+
     /// Whether a broker leads anything.
     func leads(_ broker: BrokerID) -> Bool { lists[broker]?.leaders.isEmpty == false }
 

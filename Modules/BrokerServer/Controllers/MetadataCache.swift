@@ -352,11 +352,22 @@ extension MetadataCache {
     /// Nil if a majority of the group's voters is away: their leader has lost its leadership, and
     /// may be unable to report that.
     func lastLeader(of group: RaftGroupID) -> (node: NodeID, term: Term)? {
-        guard let leader = leaders.leader(of: group),
-            let info = partition(of: group), canHaveLeader(info)
+        guard let leader = leaders.leader(of: group), let info = partition(of: group),
+            canHaveLeader(info) || hasUnheardMajority(leader.node, info)
         else { return nil }
         // The last leader of copies that were all lost.
         if let origin = info.origin, leader.term <= origin.term { return nil }
         return (leader.node, leader.term)
+    }
+
+    /// Whether a leader has a majority with brokers that lead nothing, but answer `LeaderPoll`.
+    ///
+    /// The controllers must hear the leader, so that it can report when it steps down.
+    private func hasUnheardMajority(_ leader: NodeID, _ partition: PartitionInfo) -> Bool {
+        guard !polled.isEmpty, isHeardByControllers(leader.broker) else { return false }
+        return leaders.canHaveLeader(partition) { replica in
+            guard let broker = brokers[replica.broker] else { return false }
+            return isAt(replica) || (polled.answers(broker.id) && broker.has(replica.directoryID))
+        }
     }
 }

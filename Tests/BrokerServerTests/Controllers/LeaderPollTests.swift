@@ -55,6 +55,40 @@ import Testing
         #expect(broker.metadata.polled.isEmpty)
     }
 
+    @Test(arguments: [2, 4] as [BrokerID])
+    func `unheard brokers that lead nothing are the majority of a leader that is heard`(
+        leader: BrokerID
+    ) throws {
+        let others = Brokers()
+        let manual = try ManualBroker(brokers: others)
+        defer { manual.close() }
+        let broker = manual.broker
+        for id: Int32 in [2, 3, 4] { broker.played.register(id) }
+        broker.played.place("far", on: [2, 3, 4])
+        for id: BrokerID in [2, 3] {
+            let epoch = try #require(broker.metadata.broker(id)).registrationEpoch
+            broker.played.commit(.brokerOffline(BrokerRun(broker: id, registrationEpoch: epoch)))
+        }
+        let info = try #require(broker.metadata.partition("far", 0))
+        let node = try #require(info.replicas.first { $0.broker == leader }).node
+        let version = broker.metadata.version
+        let push = MetadataChangedRequest(
+            version: version,
+            fromVersion: version,
+            commands: [],
+            leaders: [LeaderReport(group: info.group, term: 7, node: node)]
+        )
+        broker.take(push)
+        #expect(broker.leaders.leader(of: "far", 0) == nil)
+
+        for _ in 0..<LeaderPoll.looksBefore { broker.pollLeaders() }
+        #expect(broker.leaders.leader(of: "far", 0) == (leader == 4 ? node : nil))
+
+        others.stopped = [2, 3]
+        broker.pollLeaders()
+        #expect(broker.leaders.leader(of: "far", 0) == nil)
+    }
+
     @Test(arguments: [[2, 3], [3]] as [Set<Int32>])
     func `stopped brokers are never taken for the larger side of a cut`(ids: Set<Int32>) throws {
         let others = Brokers()
